@@ -161,7 +161,7 @@ pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
 }
 
 /// Returns the first error in the response to a change, if any.
-fn refusal(response: &ApiResponse) -> Option<SecurityError> {
+fn first_error(response: &ApiResponse) -> Option<SecurityError> {
     let first = match response {
         ApiResponse::AlterUserScramCredentials(response) => {
             let mut results = response.results.iter();
@@ -293,7 +293,7 @@ pub fn change_node(
 ) -> Result<(), SecurityError> {
     // The change may revoke this user's password or permissions, so all requests share one login.
     let mut client = open(address, security)?;
-    if let Some(refusal) = refusal(&client.ask(request).map_err(no_response)?) {
+    if let Some(refusal) = first_error(&client.ask(request).map_err(no_response)?) {
         return Err(refusal);
     }
     #[allow(clippy::disallowed_methods)] // the caller may block

@@ -221,7 +221,7 @@ impl Client {
                 security,
             },
             kind,
-            options: options.bounded(),
+            options: options.clamp_timeouts(),
             bootstrap,
             search,
         }));

@@ -12,7 +12,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// How long the client avoids optional connections after a node has closed a new connection.
-const SCARCE_FOR: Duration = Duration::from_secs(10);
+const SCARCITY_PERIOD: Duration = Duration::from_secs(10);
 
 pub(crate) struct Connector {
     pub(crate) discovery: Discovery,
@@ -63,7 +63,7 @@ impl Connector {
 
     /// Returns whether the client should do without optional connections.
     pub(crate) fn are_connections_scarce(&self) -> bool {
-        lock(&self.turned_away_at).is_some_and(|at| at.elapsed() < SCARCE_FOR)
+        lock(&self.turned_away_at).is_some_and(|at| at.elapsed() < SCARCITY_PERIOD)
     }
 
     /// Takes a session back. After a failure it is closed, and the others are closed too if the

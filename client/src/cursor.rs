@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 /// Maximum long-poll time of a Fetch.
-const WAIT_MS: i32 = 500;
+const LONG_POLL_MS: i32 = 500;
 
 /// Maximum size of a Fetch response. The leader exceeds it only for a single batch.
 const FETCH_BYTES_MAX: i32 = 4 << 20;
@@ -45,7 +45,7 @@ impl Cursor {
     /// Creates a cursor over all records.
     pub(crate) fn new(from: Offset) -> Self {
         Self {
-            next: FetchSpec::new(from, WAIT_MS, FETCH_BYTES_MAX),
+            next: FetchSpec::new(from, LONG_POLL_MS, FETCH_BYTES_MAX),
             prefix: Vec::new(),
             undecoded: Bytes::new(),
             filtered_end: from,

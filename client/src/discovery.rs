@@ -19,7 +19,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Minimum backoff before querying a node again that reported no usable leader.
-const AGAIN_AFTER: Duration = Duration::from_millis(50);
+const REQUERY_BACKOFF: Duration = Duration::from_millis(50);
 
 /// The length of a search after which nodes are asked why they have no leader. An ordinary election
 /// is shorter.
@@ -176,7 +176,7 @@ impl Discovery {
             if is_first {
                 (open, next_at) = (open - 1, began);
             }
-            match self.learn(view, candidate).and(found) {
+            match self.apply_report(view, candidate).and(found) {
                 Ok(session) => {
                     self.on_found(&session, index);
                     return Ok(session);
@@ -193,7 +193,7 @@ impl Discovery {
                     ) || error.address() != Some(candidate)
                     {
                         has_response = true;
-                        attempts.push(ask(index, Some(AGAIN_AFTER + began.elapsed() / 10)));
+                        attempts.push(ask(index, Some(REQUERY_BACKOFF + began.elapsed() / 10)));
                     }
                     // A node's explanation says more than the silence of another node.
                     if error.has_explanation() || !last.has_explanation() {
@@ -209,7 +209,7 @@ impl Discovery {
         let is_replaced = 2 * strangers.len() > candidates.len()
             || !bootstrap.is_empty() && bootstrap.iter().all(|one| strangers.contains(&one));
         if is_replaced && !has_response && last.is_other_log() {
-            last = last.into_final();
+            last = last.into_non_retriable();
         }
         let error = refusal.filter(|_| !has_response).unwrap_or(last);
         let former = lock(&self.route).leader.take();
@@ -220,7 +220,7 @@ impl Discovery {
     }
 
     /// Adopts what `address` has reported. Fails if that node belongs to a different log.
-    fn learn(&self, reported: View, address: &Address) -> Result<(), ClientError> {
+    fn apply_report(&self, reported: View, address: &Address) -> Result<(), ClientError> {
         if !reported.nodes.is_empty() {
             let mut route = lock(&self.route);
             let view = &mut route.view;
@@ -252,7 +252,7 @@ impl Discovery {
         };
         let is_guessed = named.is_none();
         let mut topic = named.unwrap_or(ClientOptions::default().topic);
-        let cluster = leader::ask(&mut transport, kind, &topic, limit).await?;
+        let cluster = leader::fetch_cluster_view(&mut transport, kind, &topic, limit).await?;
         // A node that is cut off knows no leader, but it may be the only way to the others.
         if view.log.cluster.is_empty() {
             view.nodes = cluster.addresses();
@@ -302,7 +302,8 @@ impl Discovery {
                 }
                 // The address may be old.
                 if requires_id {
-                    let found = leader::ask(&mut transport, kind, &topic, limit).await?;
+                    let found =
+                        leader::fetch_cluster_view(&mut transport, kind, &topic, limit).await?;
                     found.check(&leader)?;
                     view.log.check_and_merge(&found.log, &leader, false)?;
                     topic_id = found.topic_id;
@@ -311,7 +312,8 @@ impl Discovery {
                 Ok(transport)
             };
             transport = {
-                let connect = std::pin::pin!(successor.unless_found(Duration::ZERO, connect));
+                let connect =
+                    std::pin::pin!(successor.run_until_new_leader(Duration::ZERO, connect));
                 self.connect_or_explain(address, &leader, &successor.topic, connect)
                     .await?
             };

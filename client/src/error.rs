@@ -157,7 +157,7 @@ impl ClientError {
     }
 
     /// Turns a failure to connect into one that is not retriable.
-    pub(crate) fn into_final(self) -> Self {
+    pub(crate) fn into_non_retriable(self) -> Self {
         let Self::Connect { address, error } = self else {
             return self;
         };
@@ -177,7 +177,7 @@ impl ClientError {
 
     /// Returns whether the leader has refused one request, so that the request had no effect and
     /// the connection remains usable.
-    pub(crate) fn is_verdict(&self) -> bool {
+    pub(crate) fn is_definite_refusal(&self) -> bool {
         matches!(self, Self::Server { .. }) && (self.is_busy() || !self.is_retriable())
     }
 

@@ -116,7 +116,7 @@ impl Cluster {
 }
 
 /// Requests the connected node's view of the cluster.
-pub(crate) async fn ask(
+pub(crate) async fn fetch_cluster_view(
     transport: &mut Transport,
     kind: ListenerKind,
     topic: &str,
@@ -228,7 +228,7 @@ fn from_metadata(address: &Address, response: MetadataResponse) -> Result<Cluste
         error,
         epoch: topic.partitions.first().map(|one| one.leader_epoch),
         nodes: nodes
-            .filter_map(|node| known(node.node_id, node.host, node.port))
+            .filter_map(|node| node_address(node.node_id, node.host, node.port))
             .collect(),
         topic_id: topic.topic_id,
     })
@@ -253,13 +253,13 @@ fn from_cluster(
         error: ErrorCode::NONE,
         epoch: None,
         nodes: nodes
-            .filter_map(|node| known(node.broker_id, node.host, node.port))
+            .filter_map(|node| node_address(node.broker_id, node.host, node.port))
             .collect(),
         topic_id: Uuid::ZERO,
     })
 }
 
-fn known(id: NodeId, host: String, port: i32) -> Option<(NodeId, Address)> {
+fn node_address(id: NodeId, host: String, port: i32) -> Option<(NodeId, Address)> {
     let port = u16::try_from(port).ok()?;
     Some((id, Address { host, port }))
 }

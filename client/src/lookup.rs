@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{io, thread};
 use tokio::sync::watch;
 
-type Found = io::Result<Vec<SocketAddr>>;
+type LookupResult = io::Result<Vec<SocketAddr>>;
 
 /// A client's pending DNS lookups.
 ///
@@ -16,18 +16,22 @@ type Found = io::Result<Vec<SocketAddr>>;
 #[derive(Clone, Default)]
 pub(crate) struct Lookups(Arc<Mutex<Vec<(Address, Lookup)>>>);
 
-type Lookup = watch::Receiver<Option<Found>>;
+type Lookup = watch::Receiver<Option<LookupResult>>;
 
 impl Lookups {
     /// Returns all addresses of a host, in the resolver's order.
-    pub(crate) async fn resolve(&self, address: &Address) -> Found {
+    pub(crate) async fn resolve(&self, address: &Address) -> LookupResult {
         if let Ok(ip) = address.host.parse::<IpAddr>() {
             return Ok(vec![SocketAddr::new(ip, address.port)]);
         }
         self.resolve_by(address, system_resolver).await
     }
 
-    async fn resolve_by(&self, address: &Address, resolver: fn(&Address) -> Found) -> Found {
+    async fn resolve_by(
+        &self,
+        address: &Address,
+        resolver: fn(&Address) -> LookupResult,
+    ) -> LookupResult {
         let mut lookup = {
             let mut all = self.all();
             match all.iter().find(|(asked, _)| asked == address) {
@@ -53,7 +57,7 @@ impl Lookups {
     }
 }
 
-fn start(address: &Address, resolver: fn(&Address) -> Found) -> io::Result<Lookup> {
+fn start(address: &Address, resolver: fn(&Address) -> LookupResult) -> io::Result<Lookup> {
     let (result, found) = watch::channel(None);
     let address = address.clone();
     thread::Builder::new()
@@ -65,7 +69,7 @@ fn start(address: &Address, resolver: fn(&Address) -> Found) -> io::Result<Looku
     Ok(found)
 }
 
-fn system_resolver(address: &Address) -> Found {
+fn system_resolver(address: &Address) -> LookupResult {
     let found = (address.host.as_str(), address.port).to_socket_addrs()?;
     Ok(found.collect())
 }
@@ -81,7 +85,7 @@ mod tests {
     static RELEASED: Mutex<bool> = Mutex::new(false);
     static CHANGED: Condvar = Condvar::new();
 
-    fn slow_resolver(address: &Address) -> Found {
+    fn slow_resolver(address: &Address) -> LookupResult {
         STARTED.fetch_add(1, Ordering::Relaxed);
         drop(CHANGED.wait_while(RELEASED.lock().unwrap(), |released| !*released));
         Ok(vec![SocketAddr::from(([127, 0, 0, 1], address.port))])

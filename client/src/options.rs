@@ -38,7 +38,7 @@ impl Default for ClientOptions {
 
 impl ClientOptions {
     /// Shortens timeouts such as [`Duration::MAX`], which would overflow.
-    pub(crate) fn bounded(self) -> Self {
+    pub(crate) fn clamp_timeouts(self) -> Self {
         Self {
             deadline: self.deadline.min(FOREVER),
             answer_timeout: self.answer_timeout.min(FOREVER),

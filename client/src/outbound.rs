@@ -295,7 +295,7 @@ impl Outbound {
         let version = self
             .version_of(api)
             .ok_or(UnsupportedVersion::Api { api })?;
-        let placed = placed_for(request, version);
+        let placed = adapt_fetch_to_version(request, version);
         self.send_in(version, placed.as_ref().unwrap_or(request), correlation_id)
             .map_err(|error| UnsupportedVersion::Content { api, error })
     }
@@ -439,7 +439,7 @@ impl Outbound {
         last: &mut LastResponse,
     ) -> Result<i32, OutboundError> {
         last.template.clear();
-        let (asked, mut reader) = self.pair(frame)?;
+        let (asked, mut reader) = self.match_response(frame)?;
         last.response
             .decode_into(asked.api, asked.version, &mut reader)
             .map_err(|error| asked.malformed(error))?;
@@ -454,7 +454,7 @@ impl Outbound {
     /// version.
     #[inline(never)]
     fn on_versions(&mut self, frame: &Bytes) -> Result<(), OutboundError> {
-        let (asked, mut reader) = self.pair(frame)?;
+        let (asked, mut reader) = self.match_response(frame)?;
         let error = peek_error(frame, reader.position());
         let unsupported = error == Some(ErrorCode::UNSUPPORTED_VERSION);
         let version = if unsupported { 0 } else { asked.version };
@@ -527,7 +527,10 @@ impl Outbound {
 
     /// Matches `frame` to the oldest pending request. Returns that request and a reader positioned
     /// at the response body.
-    fn pair<'a>(&mut self, frame: &'a Bytes) -> Result<(InFlight, Reader<'a>), OutboundError> {
+    fn match_response<'a>(
+        &mut self,
+        frame: &'a Bytes,
+    ) -> Result<(InFlight, Reader<'a>), OutboundError> {
         let mut reader = Reader::new(frame);
         let Some(asked) = self.in_flight.pop_front() else {
             let correlation_id = frame.first_chunk().map_or(-1, |id| i32::from_be_bytes(*id));
@@ -574,7 +577,7 @@ impl InFlight {
 
 /// Returns a copy of a Fetch request with the replica id moved to the field that `version` uses, or
 /// `None` if no change is needed.
-fn placed_for(request: &ApiRequest, version: i16) -> Option<ApiRequest> {
+fn adapt_fetch_to_version(request: &ApiRequest, version: i16) -> Option<ApiRequest> {
     match request {
         ApiRequest::Fetch(fetch) if !fetch.is_placed_for(version) => {
             let mut placed = fetch.clone();

@@ -211,7 +211,10 @@ impl Pipelines {
                 return Ok(permit.expect("the semaphore is never closed"));
             }
             if self.admitted.load(Ordering::Relaxed) == before {
-                return Err(KeyError::Failed(driver::gave_up(&self.connector, None)));
+                return Err(KeyError::Failed(driver::deadline_error(
+                    &self.connector,
+                    None,
+                )));
             }
         }
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// The time after which an unused connection is closed.
-const IDLE: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time after which an unused connection is checked before it is reused. A write that is sent
 /// on a closed connection would have an unknown result.
@@ -38,7 +38,7 @@ impl Pool {
             let (since, session) = idle.remove(local.or(idle.len().checked_sub(1))?);
             let (age, transport) = (since.elapsed(), &session.transport);
             let is_closed = age >= CHECK_AFTER && transport.is_closed();
-            if age < IDLE && !is_closed && !transport.has_ended() {
+            if age < IDLE_TIMEOUT && !is_closed && !transport.is_login_expiring() {
                 return Some(session);
             }
         }
@@ -61,10 +61,10 @@ async fn close_idle(pool: Weak<Mutex<State>>) {
     let sweep = || {
         let pool = pool.upgrade()?;
         let idle = &mut lock(&pool).idle;
-        idle.retain(|(since, _)| since.elapsed() < IDLE);
+        idle.retain(|(since, _)| since.elapsed() < IDLE_TIMEOUT);
         Some(idle.first().map_or_else(Instant::now, |(since, _)| *since))
     };
     while let Some(oldest) = sweep() {
-        sleep_until(oldest + IDLE).await;
+        sleep_until(oldest + IDLE_TIMEOUT).await;
     }
 }

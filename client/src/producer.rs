@@ -11,7 +11,7 @@ use quorate_raft::Offset;
 pub(crate) const BATCHES_KEPT: usize = 5;
 
 /// The epoch from which a producer is replaced at the next safe moment.
-const WORN_EPOCH: i16 = 1 << 14;
+const RENEWAL_EPOCH: i16 = 1 << 14;
 
 /// An idempotent producer's id, epoch and next sequence number.
 #[derive(Clone, Copy, Debug)]
@@ -44,8 +44,8 @@ impl Producer {
 
     /// Takes a new id if the epochs are running out. A new id does not fence the batches of the old
     /// one, so call this only if the last batch was stored.
-    pub(crate) fn renew_if_worn(&mut self) {
-        if self.epoch >= WORN_EPOCH {
+    pub(crate) fn renew_if_epochs_run_out(&mut self) {
+        if self.epoch >= RENEWAL_EPOCH {
             *self = Self::new();
         }
     }
@@ -73,7 +73,7 @@ impl Producer {
 
     /// Stamps an unchecked batch and sets its floor. A batch that is already stamped, corrupt or
     /// too large is returned unchanged.
-    pub(crate) fn number(self, batch: &Bytes, floor: Option<Offset>) -> Bytes {
+    pub(crate) fn assign_sequence(self, batch: &Bytes, floor: Option<Offset>) -> Bytes {
         let is_whole = |header: BatchHeader| header.producer_id < 0 && header.size == batch.len();
         if batch.len() > BATCH_BYTES_MAX || !BatchHeader::parse_whole(batch).is_ok_and(is_whole) {
             return batch.clone();

@@ -74,7 +74,7 @@ impl QuorumInfo {
         Self {
             leader_id: partition.leader_id,
             leader_epoch: partition.leader_epoch,
-            high_watermark: known(partition.high_watermark),
+            high_watermark: offset_if_known(partition.high_watermark),
             voters: partition.current_voters.iter().map(replica).collect(),
             target_voters: TargetInfo::all_of(partition),
             observers: partition.observers.iter().map(replica).collect(),
@@ -109,7 +109,7 @@ impl TargetInfo {
     }
 }
 
-fn known(offset: Offset) -> Option<Offset> {
+fn offset_if_known(offset: Offset) -> Option<Offset> {
     (offset >= Offset(0)).then_some(offset)
 }
 
@@ -118,7 +118,7 @@ fn replica(replica: &DescribedReplica) -> ReplicaInfo {
     ReplicaInfo {
         id: replica.replica_id,
         directory_id: replica.replica_directory_id,
-        log_end_offset: known(replica.log_end_offset),
+        log_end_offset: offset_if_known(replica.log_end_offset),
         last_fetch_ms: known_ms(replica.last_fetch_timestamp),
         last_caught_up_ms: known_ms(replica.last_caught_up_timestamp),
     }

@@ -17,7 +17,7 @@ pub(crate) struct Retry {
     /// The backoff before the next attempt.
     pause: Duration,
     /// The last failure for which a node gave a reason, unless a different one has followed.
-    explained: Option<ClientError>,
+    last_explained_error: Option<ClientError>,
 }
 
 impl Retry {
@@ -26,7 +26,7 @@ impl Retry {
             start: Instant::now(),
             deadline,
             pause: BACKOFF_MIN,
-            explained: None,
+            last_explained_error: None,
         }
     }
 
@@ -50,7 +50,7 @@ impl Retry {
         let is_bare_close =
             matches!(error, ClientError::Disconnected { .. }) && !error.has_explanation();
         let error = self
-            .explained
+            .last_explained_error
             .take()
             .filter(|_| is_bare_close)
             .unwrap_or(error);
@@ -60,7 +60,7 @@ impl Retry {
                 last: Box::new(error),
             }));
         }
-        self.explained = Some(error).filter(ClientError::has_explanation);
+        self.last_explained_error = Some(error).filter(ClientError::has_explanation);
         tokio::time::sleep(self.pause).await;
         self.pause = (2 * self.pause).min(BACKOFF_MAX);
         None

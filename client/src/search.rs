@@ -44,16 +44,16 @@ impl Search {
 
     pub(crate) fn on_failure(&self, error: &ClientError) {
         if let Some(address) = error.address() {
-            self.note(address, error.to_string());
+            self.record_response(address, error.to_string());
         }
     }
 
     /// Records that `address` reported `leader` as the leader, which may be out of date.
-    pub(crate) fn on_named(&self, address: &Address, leader: &Address) {
-        self.note(address, format!("{address} names {leader} as the leader"));
+    pub(crate) fn on_leader_reported(&self, address: &Address, leader: &Address) {
+        self.record_response(address, format!("{address} names {leader} as the leader"));
     }
 
-    fn note(&self, address: &Address, words: String) {
+    fn record_response(&self, address: &Address, words: String) {
         let responses = &mut self.lock().answers;
         match responses.iter_mut().find(|(known, _)| known == address) {
             Some((_, latest)) => *latest = words,

@@ -98,7 +98,7 @@ impl Session {
         wait: Duration,
     ) -> Result<R, ClientError> {
         let response = self.transport.answer(self.limit + wait);
-        self.successor.unless_found(wait, response).await
+        self.successor.run_until_new_leader(wait, response).await
     }
 
     /// Reads the responses that a cancelled call has left behind.
@@ -115,7 +115,7 @@ impl Session {
     }
 
     /// Keeps a copy of `failure` if it says that the leader is busy.
-    pub(crate) fn note_verdict(&mut self, failure: Option<&ClientError>) {
+    pub(crate) fn remember_busy_error(&mut self, failure: Option<&ClientError>) {
         if let Some(ClientError::Server {
             api,
             error,

@@ -38,7 +38,7 @@ impl Stream {
     }
 
     pub(crate) fn poll_write(&mut self, cx: &mut Context, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.move_here()?;
+        self.move_to_current_runtime()?;
         Pin::new(&mut self.socket).poll_write(cx, bytes)
     }
 
@@ -48,7 +48,7 @@ impl Stream {
         cx: &mut Context,
         buffer: &mut Vec<u8>,
     ) -> Poll<io::Result<usize>> {
-        self.move_here()?;
+        self.move_to_current_runtime()?;
         pin!(self.socket.read_buf(buffer)).poll(cx)
     }
 
@@ -65,7 +65,7 @@ impl Stream {
     }
 
     /// Re-registers the socket with the current runtime if the runtime has changed.
-    fn move_here(&mut self) -> io::Result<()> {
+    fn move_to_current_runtime(&mut self) -> io::Result<()> {
         let here = Handle::current().id();
         if self.home != here {
             let socket = self.socket.as_fd().try_clone_to_owned()?;

@@ -22,13 +22,13 @@ use tokio::time::{Instant, sleep};
 pub(crate) const PROBE_DELAY: Duration = Duration::from_millis(250);
 
 /// Initial interval between polls of one node. The interval grows during the search.
-const PAUSE: Duration = Duration::from_millis(15);
+const INITIAL_POLL_INTERVAL: Duration = Duration::from_millis(15);
 
 /// Timeout for polling a node, and the backoff after a failed connect.
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// The time after which an unused connection to another node is closed.
-const UNUSED: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 const NODES_MAX: usize = 8;
 
@@ -102,13 +102,13 @@ impl Successor {
 
     pub(crate) fn close_unused(&self) {
         for (_, cached) in &self.others {
-            lock(cached).take_if(|(used, _)| used.elapsed() >= UNUSED);
+            lock(cached).take_if(|(used, _)| used.elapsed() >= IDLE_TIMEOUT);
         }
     }
 
     /// Runs `work`, but aborts it if a newer leader is discovered. The search is delayed by `wait`,
     /// the request's long-poll time.
-    pub(crate) async fn unless_found<T>(
+    pub(crate) async fn run_until_new_leader<T>(
         &self,
         wait: Duration,
         work: impl Future<Output = Result<T, ClientError>>,
@@ -131,15 +131,19 @@ impl Successor {
         for (address, kept) in &self.others {
             questions.push(Box::pin(async move {
                 loop {
-                    let (mut pause, open) =
-                        (LIMIT.min(PAUSE + began.elapsed() / 10), lock(kept).take());
+                    let (mut pause, open) = (
+                        LIMIT.min(INITIAL_POLL_INTERVAL + began.elapsed() / 10),
+                        lock(kept).take(),
+                    );
                     let transport = match open {
                         Some((_, open)) => Ok(open),
                         None => Transport::connect(address, dialer, LIMIT).await,
                     };
                     match transport {
                         Ok(mut transport) => {
-                            match leader::ask(&mut transport, kind, topic, LIMIT).await {
+                            match leader::fetch_cluster_view(&mut transport, kind, topic, LIMIT)
+                                .await
+                            {
                                 Ok(new) if succeeds(&new, old) => return address.clone(),
                                 Ok(_) | Err(ClientError::Server { .. }) => {
                                     *lock(kept) = Some((Instant::now(), transport))

@@ -67,7 +67,7 @@ impl Transport {
                 stream,
                 address: address.clone(),
                 security: security.clone(),
-                channel: channel.map_err(|error| refused(address, error))?,
+                channel: channel.map_err(|error| tls_connect_error(address, error))?,
                 protocol: Outbound::new(client_id).with_login(security.login()),
                 ends: None,
                 hints: ClientHints::default(),
@@ -87,7 +87,7 @@ impl Transport {
     }
 
     /// Returns whether the SASL session is about to expire, so that a new connection is needed.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn is_login_expiring(&self) -> bool {
         self.ends.is_some_and(|end| Instant::now() >= end)
     }
 
@@ -266,7 +266,7 @@ impl Transport {
                 let taken = self
                     .channel
                     .received(&self.receive_buffer, &mut self.protocol);
-                taken.map_err(|error| refused(&self.address, error))
+                taken.map_err(|error| tls_connect_error(&self.address, error))
             }
             Err(error) => Err(self.disconnected(error)),
         }
@@ -304,7 +304,7 @@ impl Transport {
 }
 
 /// Converts a TLS failure into a non-retriable connect error.
-fn refused(address: &Address, error: SecurityError) -> ClientError {
+fn tls_connect_error(address: &Address, error: SecurityError) -> ClientError {
     ClientError::Connect {
         address: address.clone(),
         error: io::Error::new(io::ErrorKind::InvalidData, error),

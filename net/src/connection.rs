@@ -101,13 +101,13 @@ pub struct LastRequest {
     pub(crate) template: Template,
     /// Whether only one request will be decoded into this value. If so, its byte layout is not
     /// cached for decoding a later request.
-    is_single: bool,
+    is_single_use: bool,
 }
 
 impl LastRequest {
     pub(crate) fn single() -> Self {
         Self {
-            is_single: true,
+            is_single_use: true,
             ..Self::default()
         }
     }
@@ -116,7 +116,7 @@ impl LastRequest {
 impl Inbound {
     /// Returns whether the request has the client id of the `quorate` command.
     pub(crate) fn is_from_command(&self) -> bool {
-        self.header.client_id.as_deref() == Some(software::COMMAND_ID)
+        self.header.client_id.as_deref() == Some(software::CLI_CLIENT_ID)
     }
 }
 
@@ -183,7 +183,7 @@ pub struct Connection {
     /// background.
     login_slot: Option<Slot>,
     /// The oversized Produce request that is being discarded.
-    too_large: Option<Box<too_large::Discarded>>,
+    too_large: Option<Box<too_large::OversizedRequest>>,
     software: Software,
 }
 
@@ -387,7 +387,7 @@ impl Connection {
             }
             _ => {}
         }
-        if !last.is_single {
+        if !last.is_single_use {
             template.keep_request(frame, &reader, request, version);
         }
         (inbound.slot, inbound.frame_bytes) = (slot, LENGTH_SIZE + frame.len());
@@ -464,7 +464,7 @@ impl Connection {
             self.responses[index] = ResponseState::Ready(buffer);
         }
         match &written {
-            Ok(()) if index == 0 => self.close_first(),
+            Ok(()) if index == 0 => self.complete_oldest_request(),
             Ok(()) => {}
             // Keep the slot pending forever, so that no later response is sent.
             Err(error) => {
@@ -500,7 +500,7 @@ impl Connection {
         self.fetches -= usize::from(slot.api == ApiKey::Fetch);
         self.responses[index] = ResponseState::Skipped;
         if index == 0 {
-            self.close_first();
+            self.complete_oldest_request();
         }
     }
 
@@ -514,7 +514,7 @@ impl Connection {
 
     /// Marks the oldest outstanding request as complete, and moves the responses that were waiting
     /// only for it to the output buffer.
-    fn close_first(&mut self) {
+    fn complete_oldest_request(&mut self) {
         self.responses.pop_front();
         self.first_sequence += 1;
         while let Some(first) = self.responses.front_mut() {
@@ -544,7 +544,7 @@ impl Connection {
     /// [`Connection::recycle`].
     pub fn take_output(&mut self) -> Option<Vec<u8>> {
         if self.is_streaming() {
-            return Some(self.next_piece());
+            return Some(self.next_chunk());
         }
         if self.output.is_empty() {
             return None;

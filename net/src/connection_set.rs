@@ -33,7 +33,7 @@ mod warnings;
 
 pub use budget::{AnswerBudget, AnswerRoom, ConnectionCount, RequestBudget};
 pub use http_pages::HttpPages;
-use open::{Admission, Editor, Entry, Open};
+use open::{Admission, Entry, Open, RewriteHooks};
 pub use origin::{ConnectionId, Origin};
 
 use crate::{Connection, ConnectionError, LastRequest, Limits};
@@ -113,7 +113,7 @@ pub struct ConnectionSet {
     listeners: Vec<Arc<OwnedFd>>,
     /// The security configuration of each listener, or empty if security is disabled.
     pub(crate) gates: Vec<Gate>,
-    pub(crate) editor: Option<Editor>,
+    pub(crate) editor: Option<RewriteHooks>,
     paused_listeners: Vec<(usize, Instant)>,
     slots: Vec<Entry>,
     free: Vec<u32>,
@@ -121,10 +121,10 @@ pub struct ConnectionSet {
     /// The total size of partial and outstanding requests on all connections.
     request_bytes: usize,
     /// Connections whose reads are paused for lack of memory, oldest first.
-    starved: VecDeque<u32>,
+    waiting_for_memory: VecDeque<u32>,
     /// The one connection that may finish receiving its request although the memory budget for
     /// requests is exhausted. This exception prevents a deadlock.
-    favoured: Option<u32>,
+    budget_exempt: Option<u32>,
     /// Connections that were closed with requests still outstanding.
     abandoned: Vec<ConnectionId>,
     /// Whether `abandoned` also lists connections that were closed between two requests.
@@ -141,7 +141,7 @@ pub struct ConnectionSet {
     /// The index of the next connection to revalidate after certificates, users or ACL rules
     /// changed. Resuming here ensures that every connection is reached even if changes are
     /// frequent.
-    next_reviewed: usize,
+    next_to_revalidate: usize,
     now: Instant,
     stats: SetStats,
     received_bytes: u64,
@@ -177,8 +177,8 @@ impl ConnectionSet {
             free: Vec::new(),
             open: 0,
             request_bytes: 0,
-            starved: VecDeque::new(),
-            favoured: None,
+            waiting_for_memory: VecDeque::new(),
+            budget_exempt: None,
             abandoned: Vec::new(),
             reports_every_close: false,
             ready: VecDeque::new(),
@@ -187,7 +187,7 @@ impl ConnectionSet {
             delivery: DeliveryTracker::default(),
             pauses: Pauses::default(),
             next_sweep: Instant(0),
-            next_reviewed: 0,
+            next_to_revalidate: 0,
             now: Instant(0),
             stats: SetStats::default(),
             received_bytes: 0,
@@ -233,7 +233,7 @@ impl ConnectionSet {
             self.delivery.next_deadline(),
         ];
         // Another loop may free the memory that these connections are waiting for.
-        let waits = self.waits_for_answers() || !self.starved.is_empty();
+        let waits = self.waits_for_answers() || !self.waiting_for_memory.is_empty();
         if !waits && timers == [None; 3] && self.paused_listeners.is_empty() {
             return sweep;
         }
@@ -275,7 +275,7 @@ impl ConnectionSet {
         if now >= self.next_sweep {
             self.next_sweep = now.plus_ms(SWEEP_MS);
             self.close_idle(now);
-            self.close_late(now);
+            self.close_slow_senders(now);
             self.close_overflow(now);
             self.shed_stalled(now);
             self.review(now);
@@ -310,7 +310,7 @@ impl ConnectionSet {
     fn on_accepted(&mut self, now: Instant, listener: usize, socket: OwnedFd) {
         let Some(admission) = self.admit() else {
             self.stats.refused += 1;
-            self.warnings.refused(now, &socket, self.open);
+            self.warnings.log_connection_limit(now, &socket, self.open);
             return;
         };
         // Responses are small and latency-sensitive, so disable Nagle's algorithm.
@@ -321,7 +321,7 @@ impl ConnectionSet {
         });
         self.stats.accepted += 1;
         self.open += 1;
-        let protocol = Connection::new(self.kind, self.limits.connection).hashing_elsewhere();
+        let protocol = Connection::new(self.kind, self.limits.connection).with_hashing_thread();
         let gate = self.gates.get(listener);
         let entered = gate.map(|gate| ConnectionSecurity::enter(gate, warnings::host_of(&socket)));
         let (security, login, fault) = match entered {
@@ -372,7 +372,10 @@ impl ConnectionSet {
             };
             open.is_ready = false;
             // A completed send marks the connection as ready again.
-            if open.closing || open.is_held || (is_tight && open.counted.answers >= SHARE_BYTES) {
+            if open.closing
+                || open.is_rejection_delayed
+                || (is_tight && open.charged_memory.answers >= SHARE_BYTES)
+            {
                 continue;
             }
             let last = &mut places[index as usize % N];
@@ -382,11 +385,11 @@ impl ConnectionSet {
                     if open.admission != Admission::WithinLimit
                         && !open.may_exceed_limit(inbound, &self.limits.connections)
                     {
-                        self.turn_away(index, Some(inbound));
+                        self.reject_over_limit(index, Some(inbound));
                         *last = LastRequest::default();
                         continue;
                     }
-                    open.frame_ns = 0;
+                    open.frame_wait_ns = 0;
                     let (login, version) = (open.protocol.login(), inbound.header.api_version);
                     match open
                         .security
@@ -395,7 +398,11 @@ impl ConnectionSet {
                         Verdict::Pass if inbound.slot.is_older_backup() => {
                             let refusal = open.security.refuse_backup(self.now, &inbound.request);
                             if let Some(refusal) = refusal {
-                                self.respond_for_guard(index, std::mem::take(inbound), refusal);
+                                self.send_security_response(
+                                    index,
+                                    std::mem::take(inbound),
+                                    refusal,
+                                );
                                 continue;
                             }
                         }
@@ -406,7 +413,11 @@ impl ConnectionSet {
                                 .security
                                 .remove_denied_groups(self.now, request, version)
                             else {
-                                self.respond_for_guard(index, std::mem::take(inbound), *response);
+                                self.send_security_response(
+                                    index,
+                                    std::mem::take(inbound),
+                                    *response,
+                                );
                                 continue;
                             };
                             inbound.slot.access = open.security.access();
@@ -427,7 +438,7 @@ impl ConnectionSet {
                             continue;
                         }
                     }
-                    open.name_sender(inbound);
+                    open.set_verified_sender(inbound);
                     if let Some((edit, _)) = self.editor {
                         edit(&open.security, &mut inbound.request, version);
                         last.template.clear();
@@ -464,7 +475,8 @@ impl ConnectionSet {
                     let socket = Arc::clone(&open.socket);
                     if !self.serve_http(index, &error) {
                         let reason = self.refuse_http(index, &error);
-                        self.warnings.broken(self.now, &*socket, reason);
+                        self.warnings
+                            .log_invalid_request(self.now, &*socket, reason);
                         self.stats.broken += 1;
                         self.close(index);
                     }
@@ -508,7 +520,7 @@ impl ConnectionSet {
     fn count(&mut self, index: u32) -> Option<&mut Open> {
         let open = self.slots[index as usize].open.as_mut()?;
         let now = open.account();
-        let before = std::mem::replace(&mut open.counted, now);
+        let before = std::mem::replace(&mut open.charged_memory, now);
         self.request_bytes = self.request_bytes - before.requests + now.requests;
         if before.requests.max(now.requests) > SHARE_BYTES {
             self.limits
@@ -595,7 +607,10 @@ impl ConnectionSet {
     /// iteration.
     #[inline]
     pub fn flush(&mut self, ring: &mut Ring) {
-        if !self.dirty.is_empty() || !self.starved.is_empty() || self.favoured.is_some() {
+        if !self.dirty.is_empty()
+            || !self.waiting_for_memory.is_empty()
+            || self.budget_exempt.is_some()
+        {
             self.start_io(ring);
         }
     }
@@ -608,9 +623,9 @@ impl ConnectionSet {
         if open.receiving || open.sending {
             return;
         }
-        let (counted, admission) = (open.counted, open.admission);
+        let (counted, admission) = (open.charged_memory, open.admission);
         if open.is_starved {
-            self.unstarve(index);
+            self.resume_reading(index);
         }
         self.request_bytes -= counted.requests;
         self.limits.requests.change(counted.request_excess(), 0);

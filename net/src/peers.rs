@@ -104,7 +104,7 @@ pub struct Peers {
     names: names::Names,
     /// The number of consecutive connection attempts that timed out, per peer. The next attempt
     /// skips that many of the peer's resolved addresses.
-    silent_addresses: HashMap<NodeId, usize>,
+    connect_timeouts: HashMap<NodeId, usize>,
     dirty: Vec<usize>,
     events: Vec<PeerEvent>,
     directory_complete: bool,
@@ -121,13 +121,13 @@ pub struct Peers {
     /// The peers to try in plaintext next, during a migration to TLS.
     plain_peers: HashSet<NodeId>,
     /// The identities that peers have announced and the caller has not taken yet.
-    introductions: Vec<(NodeId, Introduction)>,
+    peer_identities: Vec<(NodeId, Introduction)>,
     /// The metadata attached to this node's Raft requests, which lets peers check that its log and
     /// supported format versions are compatible with theirs.
     stamp: Option<Stamp>,
     stamps: BTreeMap<NodeId, Option<Stamp>>,
     /// The voter addresses that peers have reported and the caller has not taken yet.
-    hints: Vec<(NodeId, Endpoint)>,
+    address_hints: Vec<(NodeId, Endpoint)>,
     /// The cluster ID reported by each peer. Tracked only until this node has a cluster ID of its
     /// own.
     clusters: BTreeMap<NodeId, String>,
@@ -155,7 +155,7 @@ impl Peers {
             links: Vec::new(),
             by_peer: BTreeMap::new(),
             names: names::Names::default(),
-            silent_addresses: HashMap::new(),
+            connect_timeouts: HashMap::new(),
             dirty: Vec::new(),
             events: Vec::new(),
             directory_complete: false,
@@ -168,10 +168,10 @@ impl Peers {
             announcement: None,
             guard: options.guard,
             plain_peers: HashSet::new(),
-            introductions: Vec::new(),
+            peer_identities: Vec::new(),
             stamp: None,
             stamps: BTreeMap::new(),
-            hints: Vec::new(),
+            address_hints: Vec::new(),
             clusters: BTreeMap::new(),
             forwarded: Vec::new(),
             last_request: FetchTemplate::default(),
@@ -198,7 +198,7 @@ impl Peers {
     /// Takes the identities that peers have announced since the last call. Handle them before the
     /// events from [`Self::take_events`].
     pub fn take_introductions(&mut self) -> Vec<(NodeId, Introduction)> {
-        std::mem::take(&mut self.introductions)
+        std::mem::take(&mut self.peer_identities)
     }
 
     /// Sets the metadata to attach to Raft requests sent to Quorate nodes. It lets them check that
@@ -247,7 +247,7 @@ impl Peers {
                 Some(&index) => {
                     let link = self.links[index].as_mut().expect("a peer's link exists");
                     link.requests.push_back((id, request));
-                    if link.has_ended(now) {
+                    if link.is_login_expiring(now) {
                         self.fail(index, RequestFailure::Disconnected);
                     }
                     self.mark_dirty(index);
@@ -264,7 +264,7 @@ impl Peers {
             let link = self.links[index].as_mut().expect("a peer's link exists");
             let is_stuck =
                 !link.outbound.is_ready() && now.ms_since(link.opened_at) >= OPEN_TIMEOUT_MS;
-            let idle = link.in_flight.is_empty() && !is_stuck && !link.has_ended(now);
+            let idle = link.in_flight.is_empty() && !is_stuck && !link.is_login_expiring(now);
             if idle && link.peer.endpoint == to.endpoint {
                 link.requests.clear();
                 link.requests.push_back((id, request));
@@ -272,9 +272,9 @@ impl Peers {
                 return;
             }
             if is_stuck && link.state == LinkState::Connecting {
-                *self.silent_addresses.entry(to.id).or_default() += 1;
+                *self.connect_timeouts.entry(to.id).or_default() += 1;
             }
-            self.reachability.on_given_up(now, link);
+            self.reachability.on_connection_abandoned(now, link);
             self.drop_link(index);
         }
         let from = to.id;
@@ -292,15 +292,15 @@ impl Peers {
     /// waiting to be taken.
     #[must_use]
     pub fn has_events(&self) -> bool {
-        !self.events.is_empty() || self.has_other_news()
+        !self.events.is_empty() || self.has_peer_updates()
     }
 
     /// Returns whether any peer identities, voter addresses or forwarded results are waiting to be
     /// taken.
     #[doc(hidden)]
     #[must_use]
-    pub fn has_other_news(&self) -> bool {
-        self.forwarded.len() + self.introductions.len() + self.hints.len() > 0
+    pub fn has_peer_updates(&self) -> bool {
+        self.forwarded.len() + self.peer_identities.len() + self.address_hints.len() > 0
     }
 
     /// Handles the completion of a connect, receive or send on a peer connection.
@@ -324,7 +324,7 @@ impl Peers {
         match kind {
             CompletionKind::Connected(Ok(())) => {
                 link.state = LinkState::Up;
-                self.silent_addresses.remove(&link.peer.id);
+                self.connect_timeouts.remove(&link.peer.id);
                 self.mark_dirty(index);
             }
             CompletionKind::Connected(Err(error)) => {
@@ -365,14 +365,14 @@ impl Peers {
         {
             return self.on_forward_response(index, response.take());
         }
-        if self.is_hint(index, correlation, response) {
+        if self.handle_hint_response(index, correlation, response) {
             return true;
         }
         let link = self.links[index].as_mut().expect("checked by the caller");
         if link.directory_request == Some(correlation) {
             link.directory_request = None;
             link.directory_asked = Some(now);
-            link.has_told_endpoints = true;
+            link.has_reported_endpoints = true;
             // Clients must never be sent to the nodes of another cluster or history.
             let stamps = self
                 .stamp
@@ -396,7 +396,7 @@ impl Peers {
         }
         let from = link.peer.id;
         self.reachability.on_response(now, &link.peer, response);
-        if self.is_announced(from, correlation, response) {
+        if self.handle_announcement_response(from, correlation, response) {
             return true;
         }
         *self.stamps.entry(from).or_default() = raft_wire::response_stamp(response);
@@ -529,7 +529,7 @@ impl Peers {
         }
         let is_quorate =
             link.fetch_version.is_some() || link.outbound.peer_has_feature(QUORATE_PEER_FEATURE);
-        if !std::mem::replace(&mut link.is_met, true) {
+        if !std::mem::replace(&mut link.is_handshake_handled, true) {
             let id = link.peer.id;
             link.note_login(now);
             link.fetch_version = link
@@ -551,11 +551,12 @@ impl Peers {
             let is_name = id >= 0 && link.peer.endpoint.host.parse::<IpAddr>().is_err();
             let met = process.as_ref().map(|process| process.replica.id);
             let other = met.filter(|met| is_name && *met != id);
-            self.reachability.on_met(now, &link.peer, other);
+            self.reachability
+                .on_handshake_complete(now, &link.peer, other);
             if other.is_some() {
                 return self.fail(index, RequestFailure::Disconnected);
             }
-            self.introductions
+            self.peer_identities
                 .extend(process.map(|process| (id, process)));
             if !self.on_api_versions(now, index) {
                 return;
@@ -606,7 +607,7 @@ impl Peers {
         }
         let link = self.links[index].as_mut().expect("still there");
         let is_complete = self.directory_complete && self.identity.known_cluster_id().is_some();
-        let pause_ms = match is_complete && link.has_told_endpoints {
+        let pause_ms = match is_complete && link.has_reported_endpoints {
             true => DIRECTORY_REFRESH_MS,
             false => DIRECTORY_RETRY_MS,
         };

@@ -113,7 +113,7 @@ impl Identity {
 
     /// Checks that a request addresses exactly this cluster's log, and returns its single partition
     /// entry.
-    fn the_log<'a, P>(
+    fn single_partition<'a, P>(
         &self,
         cluster_id: Option<&str>,
         mut topics: impl ExactSizeIterator<Item = (&'a str, &'a [P])>,

@@ -288,7 +288,7 @@ pub(crate) fn read_file<D: Disk>(disk: &D, path: &Path, max: usize) -> io::Resul
 ///
 /// # Errors
 /// Passes all other errors through.
-pub(crate) fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+pub(crate) fn none_if_not_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -52,7 +52,7 @@ pub use log::events::{Flushed, GroupTimes, LogDone, LogEvent, LogReport, WriterS
 pub use log::history_file::{begin_history, read_first_batch, read_history, write_history};
 pub use log::idle_reads::IdleReads;
 pub use log::job::{Job, JobDone};
-pub use log::log_writer::{Io, LogWriter, Zeros};
+pub use log::log_writer::{Io, LogWriter, ZeroFill};
 pub use log::outline::Outline;
 pub use log::producers::{
     BATCHES_KEPT, ProducerBatch, ProducerLimits, Producers, SequenceCheck, SequenceError,

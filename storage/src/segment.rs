@@ -102,7 +102,7 @@ pub(crate) fn is_unfinished_snapshot(name: &str) -> bool {
 }
 
 /// Returns whether `name` is the bootstrap snapshot, which holds the initial voters.
-pub(crate) fn is_first_snapshot(name: &str) -> bool {
+pub(crate) fn is_bootstrap_snapshot(name: &str) -> bool {
     name == snapshot_name(Offset(0), Epoch(0))
 }
 

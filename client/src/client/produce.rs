@@ -48,7 +48,7 @@ impl Client {
             open: VecDeque::new(),
             in_flight_max,
         };
-        production.number(&mut self.producers, (0..batches.len()).collect());
+        production.assign_sequences(&mut self.producers, (0..batches.len()).collect());
         let began = Instant::now();
         while !production.open.is_empty() {
             let open_before = production.open.len();
@@ -56,7 +56,7 @@ impl Client {
             match outcome {
                 Ok(()) => {
                     let refused = production.open.iter().map(|batch| batch.index).collect();
-                    production.number(&mut self.producers, refused);
+                    production.assign_sequences(&mut self.producers, refused);
                 }
                 // The deadline limits time without progress, so progress restarts it.
                 Err(ClientError::GaveUp { .. }) if production.open.len() < open_before => {}
@@ -79,7 +79,7 @@ struct OpenBatch {
     index: usize,
     producer: Producer,
     /// An offset that was committed before the first attempt, or `None` before that attempt.
-    floor: Option<Offset>,
+    committed_before_send: Option<Offset>,
     /// Whether an attempt has ended without a result.
     is_in_doubt: bool,
 }
@@ -93,7 +93,7 @@ struct Production<'a> {
 
 impl Production<'_> {
     /// Starts new sequences for the batches with these indexes, none of which may be in doubt.
-    fn number(&mut self, producers: &mut Vec<Producer>, indexes: Vec<usize>) {
+    fn assign_sequences(&mut self, producers: &mut Vec<Producer>, indexes: Vec<usize>) {
         let batches = indexes.iter().map(|index| &self.batches[*index]);
         let numbers = numbers_for(producers, batches, self.in_flight_max);
         let open = indexes
@@ -102,7 +102,7 @@ impl Production<'_> {
             .map(|(index, producer)| OpenBatch {
                 index,
                 producer,
-                floor: None,
+                committed_before_send: None,
                 is_in_doubt: false,
             });
         self.open = open.collect();
@@ -122,7 +122,7 @@ impl Production<'_> {
         let result = self.exchange(session, on_ack).await;
         if result.as_ref().is_err_and(ClientError::is_retriable) {
             for batch in &mut self.open {
-                batch.is_in_doubt = batch.floor.is_some();
+                batch.is_in_doubt = batch.committed_before_send.is_some();
             }
         }
         result
@@ -138,9 +138,13 @@ impl Production<'_> {
         loop {
             while refused == 0 && sent < self.open.len().min(self.in_flight_max) {
                 let batch = &mut self.open[sent];
-                let floor = *batch.floor.get_or_insert(session.committed);
+                let floor = *batch.committed_before_send.get_or_insert(session.committed);
                 let floor = session.checks_floors().then_some(floor);
-                session.queue_append(batch.producer.number(&self.batches[batch.index], floor))?;
+                session.queue_append(
+                    batch
+                        .producer
+                        .assign_sequence(&self.batches[batch.index], floor),
+                )?;
                 sent += 1;
             }
             if sent == refused {
@@ -154,7 +158,7 @@ impl Production<'_> {
                     sent -= 1;
                 }
                 Err(error) if error.is_forgotten_producer() && !self.is_in_doubt() => refused += 1,
-                Err(error) if refused > 0 && error.is_verdict() => refused += 1,
+                Err(error) if refused > 0 && error.is_definite_refusal() => refused += 1,
                 Err(error) => return Err(error),
             }
         }

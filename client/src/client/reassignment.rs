@@ -9,11 +9,11 @@ use std::collections::BTreeSet;
 
 /// A voter is suspected of having a new data directory if an observer with the same node id fetched
 /// this much more recently.
-const OUTLIVED_MS: i64 = 1_000;
+const STALE_DIRECTORY_MS: i64 = 1_000;
 
 /// Number of consecutive polls that must suspect a replaced data directory before the wait fails. A
 /// voter needs time to find a new leader.
-const DOUBTS_MAX: u32 = 15;
+const SUSPECT_POLLS_MAX: u32 = 15;
 
 /// Tracks the progress of a voter reassignment across quorum descriptions.
 #[doc(hidden)]
@@ -65,7 +65,7 @@ impl ReassignmentWatch {
         }
         if let Some(voter) = info.voters.iter().find(|voter| is_outlived(info, voter)) {
             self.doubts += 1;
-            return match self.doubts < DOUBTS_MAX {
+            return match self.doubts < SUSPECT_POLLS_MAX {
                 true => Ok(false),
                 false => Err(format!(
                     "node {} runs with a new data directory, but the voter set still has its old \
@@ -89,7 +89,9 @@ pub fn listed(ids: impl Iterator<Item = NodeId>) -> String {
 }
 
 fn is_outlived(info: &QuorumInfo, voter: &ReplicaInfo) -> bool {
-    let limit = voter.last_fetch_ms.map(|at| at.saturating_add(OUTLIVED_MS));
+    let limit = voter
+        .last_fetch_ms
+        .map(|at| at.saturating_add(STALE_DIRECTORY_MS));
     let mut others = info.observers.iter().filter(|one| one.id == voter.id);
     others.any(|other| other.last_fetch_ms > limit)
 }

@@ -48,12 +48,12 @@ impl Discovery {
             let causes = self.ask_for_causes(node, topic).await;
             match &causes {
                 Some(causes) => search.on_failure(causes),
-                None => search.on_named(node, leader),
+                None => search.on_leader_reported(node, leader),
             }
             causes
         };
         if !self.is_search_long() {
-            search.on_named(node, leader);
+            search.on_leader_reported(node, leader);
         }
         let mut keep_asking = pin!(async {
             loop {

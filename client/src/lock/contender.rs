@@ -49,7 +49,7 @@ pub(super) struct Contender {
     request: LockRequest,
     id: String,
     /// Whether a call waits for the result. The channel closes when none will again.
-    is_wanted: watch::Receiver<bool>,
+    has_waiting_call: watch::Receiver<bool>,
     wakeup: Wakeup,
     owner_expiry: Expiry,
     waiter_expiry: Expiry,
@@ -70,14 +70,14 @@ impl Contender {
         keys: LockKeys,
         request: LockRequest,
         id: String,
-        is_wanted: watch::Receiver<bool>,
+        has_waiting_call: watch::Receiver<bool>,
     ) -> Self {
         Self {
             wakeup: Wakeup::new(&keys.registry),
             keys,
             request,
             id,
-            is_wanted,
+            has_waiting_call,
             owner_expiry: Expiry::default(),
             waiter_expiry: Expiry::default(),
             heartbeats: None,
@@ -101,7 +101,7 @@ impl Contender {
         // A refusal of a new call is a mistake that the caller should see at once. A later one is
         // usually an operator's change, which has one deadline to pass.
         let mut tolerates_refusals_until = None;
-        while self.is_wanted.has_changed().is_ok() {
+        while self.has_waiting_call.has_changed().is_ok() {
             match self.step().await {
                 Ok(Step::Acquired(token, sent_at)) => {
                     return Ok(Some(Lock::start(
@@ -115,12 +115,14 @@ impl Contender {
                 Ok(Step::Blocked(wait)) => {
                     tokio::select! {
                         () = self.wakeup.wait(&wait) => {}
-                        _ = self.is_wanted.wait_for(|_| false) => {}
+                        _ = self.has_waiting_call.wait_for(|_| false) => {}
                     }
                     self.conflicts = 0;
                     tolerates_refusals_until = Some(Instant::now() + self.keys.registry.deadline());
                 }
-                Ok(Step::Unwanted) => drop(self.is_wanted.wait_for(|is_wanted| *is_wanted).await),
+                Ok(Step::Unwanted) => {
+                    drop(self.has_waiting_call.wait_for(|is_wanted| *is_wanted).await)
+                }
                 Ok(Step::ReadAgain) => {}
                 Err(KeyError::ConditionFailed(_)) => back_off(&mut self.conflicts).await,
                 // The next read shows the result. The caller does not own the lock in either case.
@@ -257,10 +259,10 @@ impl Contender {
 
     async fn claim(&mut self, state: &LockState) -> Result<Step, KeyError> {
         let keys = &self.keys;
-        if let Some(ttl) = self.time_left_to_lost_owner() {
+        if let Some(ttl) = self.lost_owner_ttl_left() {
             return self.replace_heartbeat(state, ttl).await;
         }
-        if !*self.is_wanted.borrow() {
+        if !*self.has_waiting_call.borrow() {
             return Ok(Step::Unwanted);
         }
         let mut writes = vec![
@@ -281,7 +283,7 @@ impl Contender {
     }
 
     /// Returns for how long an owner whose claim a restore has lost may still rely on the lock.
-    fn time_left_to_lost_owner(&self) -> Option<Duration> {
+    fn lost_owner_ttl_left(&self) -> Option<Duration> {
         let (seen_at, ttl) = self.seen_owner?;
         let restored_at = self.keys.registry.connector.discovery.restored_at()?;
         ttl.checked_sub(restored_at.elapsed())

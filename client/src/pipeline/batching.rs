@@ -29,7 +29,7 @@ pub(super) fn take_calls(queue: &Queue<Append, Offset>, limits: &BatchLimits) ->
             return calls;
         }
         if let Some(call) = calls.pop_if(must_split) {
-            queue.put_back(call.split(Append::split));
+            queue.requeue(call.split(Append::split));
         }
         // The chunks of a stopped appender end here.
         calls.retain_mut(|call| {
@@ -60,13 +60,13 @@ fn take_mergeable(queue: &Queue<Append, Offset>, limits: &BatchLimits) -> Vec<Wr
 }
 
 /// Returns calls to the queue after a batch that has stored none of their records.
-pub(super) fn put_back(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) {
+pub(super) fn requeue(queue: &Queue<Append, Offset>, mut calls: Vec<WriteCall>) {
     for call in &mut calls {
         if let Some(chunk) = &mut call.request.chunk {
-            chunk.receipt.on_put_back();
+            chunk.receipt.on_requeued();
         }
     }
-    queue.put_back(calls);
+    queue.requeue(calls);
 }
 
 /// Returns one batch of `producer` with the records of `calls`.

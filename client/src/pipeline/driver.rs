@@ -20,7 +20,7 @@ use tokio::task::yield_now;
 use tokio::time::{Instant, Sleep, sleep};
 
 /// The number of waiting calls at which the task stops letting other tasks add more.
-const GATHERED_MAX: usize = 256;
+const COALESCED_CALLS_MAX: usize = 256;
 
 /// The calls that a pipeline serves, and their state on its connection.
 pub(super) trait Workload {
@@ -61,7 +61,7 @@ pub(super) trait Workload {
 }
 
 /// Returns the error of a call that has reached its deadline after the failure `last`.
-pub(super) fn gave_up(connector: &Connector, last: Option<ClientError>) -> Arc<ClientError> {
+pub(super) fn deadline_error(connector: &Connector, last: Option<ClientError>) -> Arc<ClientError> {
     let after = connector.options().deadline;
     let last = last.unwrap_or_else(|| ClientError::Timeout {
         address: connector.discovery.likely_leader(),
@@ -93,7 +93,10 @@ pub(super) async fn run(connector: Arc<Connector>, arrival: Arc<Notify>, work: i
         while driver.work.oldest().is_none() {
             arrival.notified().await;
         }
-        let served = match driver.expiring(connector.session(limit)).await {
+        let served = match driver
+            .await_while_expiring_calls(connector.session(limit))
+            .await
+        {
             Ok(mut session) => {
                 let served = driver.serve(&mut session).await;
                 connector.release(session, served.as_ref().err());
@@ -125,16 +128,16 @@ impl<W: Workload> Driver<'_, W> {
     async fn recover(&mut self, error: ClientError) {
         self.work.on_disconnect();
         if error.is_retriable() {
-            self.failure = Some(gave_up(self.connector, Some(error)));
+            self.failure = Some(deadline_error(self.connector, Some(error)));
         } else {
             self.work.expire(Instant::now(), &Arc::new(error));
         }
-        self.expiring(sleep(self.backoff)).await;
+        self.await_while_expiring_calls(sleep(self.backoff)).await;
         self.backoff = (2 * self.backoff).clamp(BACKOFF_MIN, BACKOFF_MAX);
     }
 
     /// Waits for `future`, and meanwhile ends the calls that reach their deadlines.
-    async fn expiring<T>(&mut self, future: impl Future<Output = T>) -> T {
+    async fn await_while_expiring_calls<T>(&mut self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         let mut due = self.work.oldest().map(|began| began + self.deadline);
         loop {
@@ -154,7 +157,7 @@ impl<W: Workload> Driver<'_, W> {
         let error = self
             .failure
             .clone()
-            .unwrap_or_else(|| gave_up(self.connector, None));
+            .unwrap_or_else(|| deadline_error(self.connector, None));
         self.work.expire(now - self.deadline, &error);
         Some(self.work.oldest()? + self.deadline)
     }
@@ -181,9 +184,9 @@ impl<W: Workload> Driver<'_, W> {
 
     /// Lets the tasks that are ready to run make their calls, so that those share a batch. The
     /// first few would otherwise take all places in flight, with one call each.
-    async fn gather(&mut self) {
+    async fn yield_to_callers(&mut self) {
         let (mut before, mut waiting) = (0, self.work.waiting());
-        while before < waiting && waiting < GATHERED_MAX {
+        while before < waiting && waiting < COALESCED_CALLS_MAX {
             yield_now().await;
             (before, waiting) = (waiting, self.work.waiting());
         }
@@ -197,9 +200,9 @@ impl<W: Workload> Driver<'_, W> {
             if self.work.has_paused() {
                 yield_now().await;
             } else if self.is_concurrent {
-                self.gather().await;
+                self.yield_to_callers().await;
             }
-            let (now, is_ending) = (Instant::now(), session.transport.has_ended());
+            let (now, is_ending) = (Instant::now(), session.transport.is_login_expiring());
             let mut due = self.expire(now);
             if !session.transport.awaits_response() {
                 if due.is_none() || is_ending {
@@ -261,7 +264,7 @@ impl<W: Workload> Driver<'_, W> {
             self.failure = session
                 .busy
                 .take()
-                .map(|busy| gave_up(self.connector, Some(busy)));
+                .map(|busy| deadline_error(self.connector, Some(busy)));
             (self.backoff, self.is_concurrent) = (Duration::ZERO, calls > 1);
             session.successor.close_unused();
         }

@@ -60,12 +60,12 @@ impl Class {
 
 struct Batch {
     /// The calls without a result.
-    parts: Vec<WriteCall>,
+    pending_calls: Vec<WriteCall>,
     bytes: Bytes,
     /// The producer that the client has assigned, if any.
     producer: Option<Producer>,
     /// An offset that was committed before the first attempt.
-    floor: Offset,
+    committed_before_send: Offset,
     sent_at: Instant,
     is_merged: bool,
     is_in_doubt: bool,
@@ -76,7 +76,12 @@ impl Batch {
     fn retry_bytes(&self, session: &Session) -> Bytes {
         let mut bytes = self.bytes.to_vec();
         if self.producer.is_some() {
-            set_floor(&mut bytes, session.checks_floors().then_some(self.floor));
+            set_floor(
+                &mut bytes,
+                session
+                    .checks_floors()
+                    .then_some(self.committed_before_send),
+            );
         }
         bytes.into()
     }
@@ -91,7 +96,7 @@ pub(super) struct Lane {
     /// The batches whose last attempt has not decided their result. They precede those in `sent`.
     undecided: VecDeque<Batch>,
     /// The refusal because of which the lane waits for its remaining responses.
-    setback: Option<Arc<ClientError>>,
+    blocking_refusal: Option<Arc<ClientError>>,
     /// Whether that refusal has broken the sequence of an ordered lane.
     is_broken: bool,
     /// Whether the log has recorded that refusal, which rules out the rest of the sequence.
@@ -103,7 +108,7 @@ pub(super) struct Lane {
     /// The producer of an ordered lane's next batch.
     sequence: Producer,
     /// The unused producers of any other lane. The last one is reused first, to keep them few.
-    spare: Vec<Producer>,
+    idle_producers: Vec<Producer>,
     /// Whether [`Self::send`] has stopped early, because compressing a batch takes a while.
     pub(super) has_compressed: bool,
     merged_bytes_max: usize,
@@ -120,13 +125,13 @@ impl Lane {
             sent: VecDeque::new(),
             window: Window::new(),
             undecided: VecDeque::new(),
-            setback: None,
+            blocking_refusal: None,
             is_broken: false,
             is_rest_unstored: false,
             is_draining: false,
             resume_at: None,
             sequence: Producer::new(),
-            spare: Vec::new(),
+            idle_producers: Vec::new(),
             has_compressed: false,
             merged_bytes_max: NARROW_WINDOW_BYTES_MAX,
             progressed_at: Instant::now(),
@@ -136,7 +141,7 @@ impl Lane {
     /// Returns when the oldest call without a result began.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let mut batches = self.undecided.iter().chain(&self.sent);
-        let first = batches.find_map(|batch| batch.parts.first());
+        let first = batches.find_map(|batch| batch.pending_calls.first());
         first
             .map(|call| call.began)
             .or_else(|| Some(self.queue.oldest()?.max(self.progressed_at)))
@@ -152,9 +157,9 @@ impl Lane {
         let before = self.sent.len();
         if self.sent.is_empty() {
             for batch in &mut self.undecided {
-                batch.parts.retain(|call| !call.is_cancelled());
+                batch.pending_calls.retain(|call| !call.is_cancelled());
             }
-            self.settle();
+            self.plan_retries();
             // The sequence numbers after the retried batches may have been given up.
             self.is_draining = self.is_ordered && !self.undecided.is_empty();
             for mut batch in take(&mut self.undecided) {
@@ -218,21 +223,24 @@ impl Lane {
         let producer = (first.form != Form::Verbatim).then(|| self.next_producer(count));
         self.is_draining |= self.is_ordered && producer.is_none();
         self.has_compressed = first.codec() != Codec::None;
-        let floor = session.committed;
+        let committed_before_send = session.committed;
         let is_merged = calls.len() > 1 || first.is_divisible();
         let bytes = match producer {
             Some(producer) => {
                 let mut bytes = batching::encode(&calls, producer);
-                set_floor(&mut bytes, session.checks_floors().then_some(floor));
+                set_floor(
+                    &mut bytes,
+                    session.checks_floors().then_some(committed_before_send),
+                );
                 bytes.into()
             }
             None => first.batch.clone(),
         };
         Some(Batch {
-            parts: calls,
+            pending_calls: calls,
             bytes,
             producer,
-            floor,
+            committed_before_send,
             sent_at: now,
             is_merged,
             is_in_doubt: false,
@@ -243,7 +251,7 @@ impl Lane {
     fn next_producer(&mut self, count: i32) -> Producer {
         if !self.is_ordered {
             return self
-                .spare
+                .idle_producers
                 .pop()
                 .map_or_else(Producer::new, Producer::in_next_epoch);
         }
@@ -268,7 +276,7 @@ impl Lane {
         // A batch cannot be stored without the one before it in its sequence.
         batch.is_in_doubt &= !is_logged && !self.is_rest_unstored;
         self.is_rest_unstored |= is_logged && self.is_ordered;
-        let calls = batch.parts.len();
+        let calls = batch.pending_calls.len();
         match result {
             Ok(base) => self.on_stored(batch, base),
             Err(error) => self.on_refused(batch, Arc::new(error)),
@@ -276,12 +284,12 @@ impl Lane {
         if self.undecided.is_empty() {
             self.progressed_at = now;
         }
-        self.settle();
+        self.plan_retries();
         calls
     }
 
     fn on_stored(&mut self, batch: Batch, base: Offset) {
-        for call in self.retire(batch) {
+        for call in self.release_producer(batch) {
             let offset = base + i64::from(call.request.first_index);
             call.finish(Ok(offset));
         }
@@ -291,20 +299,20 @@ impl Lane {
         // A leader before 0.5.0 accepts any sequence number of a producer that it has forgotten.
         // The batches that it has skipped in this way can no longer be stored in order.
         for skipped in take(&mut self.undecided) {
-            match &self.setback {
+            match &self.blocking_refusal {
                 Some(error) if !skipped.is_in_doubt => self.fail(skipped, &Arc::clone(error)),
                 _ => self.undecided.push_back(skipped),
             }
         }
         if self.sent.is_empty() && self.undecided.is_empty() {
-            self.sequence.renew_if_worn();
+            self.sequence.renew_if_epochs_run_out();
         }
     }
 
     fn on_refused(&mut self, mut batch: Batch, error: Arc<ClientError>) {
         if let Some(failed) = error.failed_condition() {
             // The rejection is recorded in the log, so it covers all attempts.
-            for call in self.retire(batch) {
+            for call in self.release_producer(batch) {
                 call.finish(Err(KeyError::ConditionFailed(failed)));
             }
             return self.break_sequence(error);
@@ -314,7 +322,7 @@ impl Lane {
             batch.is_in_doubt = true;
             return self.fail(batch, &error);
         }
-        if self.is_ordered && self.setback.is_some() {
+        if self.is_ordered && self.blocking_refusal.is_some() {
             // The error may only be a consequence of the earlier one.
         } else if error.is_busy() {
             self.resume_at = Some(Instant::now() + BACKOFF_MIN);
@@ -325,7 +333,7 @@ impl Lane {
             if error.error_code() == Some(ErrorCode::MESSAGE_TOO_LARGE) {
                 self.merged_bytes_max = KEYED_BYTES_MAX;
             }
-            for call in &mut batch.parts {
+            for call in &mut batch.pending_calls {
                 call.request.form = Form::Alone;
             }
             self.break_sequence(Arc::clone(&error));
@@ -333,14 +341,14 @@ impl Lane {
             self.fail(batch, &error);
             return self.break_sequence(error);
         }
-        self.setback.get_or_insert(error);
+        self.blocking_refusal.get_or_insert(error);
         self.is_draining = true;
         self.undecided.push_back(batch);
     }
 
     fn break_sequence(&mut self, error: Arc<ClientError>) {
         if self.is_ordered {
-            self.setback = Some(error);
+            self.blocking_refusal = Some(error);
             (self.is_broken, self.is_draining) = (true, true);
         }
     }
@@ -351,24 +359,28 @@ impl Lane {
             self.undecided.push_back(batch);
         }
         self.window = Window::new();
-        self.settle();
+        self.plan_retries();
     }
 
     /// Decides which of the undecided batches to retry, once no response is outstanding.
-    fn settle(&mut self) {
+    fn plan_retries(&mut self) {
         if !self.sent.is_empty() {
             return;
         }
         self.is_rest_unstored = false;
-        let broken_by = self.setback.take().filter(|_| take(&mut self.is_broken));
+        let broken_by = self
+            .blocking_refusal
+            .take()
+            .filter(|_| take(&mut self.is_broken));
         for batch in take(&mut self.undecided).into_iter().rev() {
             // A retry needs the batches before it in its sequence.
             let precedes_retry = self.is_ordered && !self.undecided.is_empty();
-            let needs_retry = precedes_retry || (batch.is_in_doubt && !batch.parts.is_empty());
+            let needs_retry =
+                precedes_retry || (batch.is_in_doubt && !batch.pending_calls.is_empty());
             match &broken_by {
                 _ if !needs_retry => {
-                    let parts = self.retire(batch);
-                    batching::put_back(&self.queue, parts);
+                    let parts = self.release_producer(batch);
+                    batching::requeue(&self.queue, parts);
                 }
                 Some(error) => self.fail(batch, error),
                 None => self.undecided.push_front(batch),
@@ -379,11 +391,14 @@ impl Lane {
     /// Ends the calls that began at or before `cutoff`.
     pub(super) fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {
         for batch in self.undecided.iter_mut().chain(&mut self.sent) {
-            for call in batch.parts.extract_if(.., |call| call.began <= cutoff) {
+            for call in batch
+                .pending_calls
+                .extract_if(.., |call| call.began <= cutoff)
+            {
                 call.finish(Err(KeyError::Unknown(Arc::clone(error))));
             }
         }
-        self.settle();
+        self.plan_retries();
         if self.progressed_at <= cutoff {
             self.queue.expire(cutoff, error);
         }
@@ -401,16 +416,16 @@ impl Lane {
             true => KeyError::Unknown(Arc::clone(error)),
             false => KeyError::Failed(Arc::clone(error)),
         };
-        for call in self.retire(batch) {
+        for call in self.release_producer(batch) {
             call.finish(Err(error.clone()));
         }
     }
 
     /// Frees the producer of a batch that will not be sent again, and returns its calls.
-    fn retire(&mut self, batch: Batch) -> Vec<WriteCall> {
-        self.spare
+    fn release_producer(&mut self, batch: Batch) -> Vec<WriteCall> {
+        self.idle_producers
             .extend(batch.producer.filter(|_| !self.is_ordered));
-        batch.parts
+        batch.pending_calls
     }
 }
 

@@ -225,7 +225,7 @@ impl Receipt {
     }
 
     /// Notes that no attempt has stored the chunk, and that it returns to the queue.
-    pub(super) fn on_put_back(&mut self) {
+    pub(super) fn on_requeued(&mut self) {
         assert!(self.stage == Stage::InFlight, "only a sent chunk returns");
         self.stage = Stage::Queued;
         self.ledger.update(|state| state.chunks_in_flight -= 1);
@@ -307,7 +307,7 @@ mod tests {
         assert!(matches!(next(&ledger), Some(Ok(Some(_)))));
         late.finish(Ok(Offset(9)));
         assert!(next(&ledger).is_none());
-        refused.on_put_back();
+        refused.on_requeued();
         let error = next(&ledger).unwrap().unwrap_err();
         assert_eq!(
             [error.stored, error.unknown, error.not_stored],

@@ -138,7 +138,7 @@ impl<R, T> Future for Caller<R, T> {
 impl<R, T> Drop for Caller<R, T> {
     fn drop(&mut self) {
         if !self.result.is_terminated() {
-            // Closing first keeps `put_back` from returning the call after this removal.
+            // Closing first keeps `requeue` from returning the call after this removal.
             self.result.close();
             lock(&self.queue.state).remove(self.ticket);
         }
@@ -239,7 +239,7 @@ impl<R: Request<T>, T> Queue<R, T> {
     }
 
     /// Returns calls to their former places, unless they were cancelled meanwhile.
-    pub(super) fn put_back(
+    pub(super) fn requeue(
         &self,
         calls: impl IntoIterator<Item = Call<R, T>, IntoIter: DoubleEndedIterator>,
     ) {
@@ -304,8 +304,8 @@ mod tests {
         let first = queue.take_while(|call| call.request == 0);
         let next = queue.take_while(|call| call.request <= 500);
         drop(callers.remove(1));
-        queue.put_back(first);
-        queue.put_back(next);
+        queue.requeue(first);
+        queue.requeue(next);
         assert_eq!(queue.len(), 3);
         let rest = queue.take_while(|_| true);
         assert!(rest.iter().map(|call| call.request).eq([0, 500, 750]));

@@ -16,7 +16,7 @@ pub(super) struct ReadWindow {
     pub(super) limit: usize,
     queueing_max: Duration,
     /// The shortest round trip on this connection.
-    fastest: Duration,
+    min_round_trip: Duration,
 }
 
 impl ReadWindow {
@@ -24,18 +24,18 @@ impl ReadWindow {
         Self {
             limit: LIMIT_INITIAL,
             queueing_max: QUEUEING_MAX.min(deadline / 8),
-            fastest: Duration::MAX,
+            min_round_trip: Duration::MAX,
         }
     }
 
     pub(super) fn on_disconnect(&mut self) {
-        self.fastest = Duration::MAX;
+        self.min_round_trip = Duration::MAX;
     }
 
     /// Adapts the limit to the `latency` of a request that was the last of `depth` in flight.
     pub(super) fn on_response(&mut self, depth: usize, latency: Duration) {
-        self.fastest = self.fastest.min(latency);
-        let allowed = self.fastest + self.queueing_max;
+        self.min_round_trip = self.min_round_trip.min(latency);
+        let allowed = self.min_round_trip + self.queueing_max;
         if latency > allowed {
             let served_in_time = depth as f64 * allowed.div_duration_f64(latency);
             self.limit = LIMIT_MIN.max(served_in_time as usize);

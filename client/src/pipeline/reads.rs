@@ -24,7 +24,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The number of newest reads that go first for each wasted response.
-const OVERTAKES_PER_WASTE: usize = 16;
+const LIFO_READS_PER_WASTED_RESPONSE: usize = 16;
 
 pub(crate) enum Read {
     /// Reads a key, or only the offsets of the log.
@@ -55,7 +55,7 @@ pub(super) struct Reads {
     sent: VecDeque<SentRead>,
     window: ReadWindow,
     /// The number of reads that are still to be taken from the back of the queue.
-    overtakes: usize,
+    lifo_reads_left: usize,
     resume_at: Option<Instant>,
     /// When a part of the next response last arrived. Its call's deadline counts from no earlier.
     arriving_at: Option<Instant>,
@@ -69,19 +69,19 @@ impl Reads {
             resume_at: None,
             arriving_at: None,
             window: ReadWindow::new(deadline),
-            overtakes: 0,
+            lifo_reads_left: 0,
         }
     }
 
     /// Takes as many calls as the window has space for.
     fn take_calls(&mut self) -> Vec<Call<Read, ReadResult>> {
         let mut free = self.sent.len()..self.window.limit;
-        if self.overtakes > 0 && self.queue.len() > free.len() {
-            let calls = self.queue.take_newest(free.len().min(self.overtakes));
-            self.overtakes -= calls.len();
+        if self.lifo_reads_left > 0 && self.queue.len() > free.len() {
+            let calls = self.queue.take_newest(free.len().min(self.lifo_reads_left));
+            self.lifo_reads_left -= calls.len();
             return calls;
         }
-        self.overtakes = 0;
+        self.lifo_reads_left = 0;
         self.queue.take_while(|_| free.next().is_some())
     }
 }
@@ -152,22 +152,22 @@ impl Workload for Reads {
             _ => unreachable!("a response has the API of its request"),
         };
         let verdict = match result {
-            Err(error) if !error.is_verdict() => return Err(error),
+            Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict,
         };
         self.arriving_at = None;
-        session.note_verdict(verdict.as_ref().err());
+        session.remember_busy_error(verdict.as_ref().err());
         let SentRead { call, at, depth } = self
             .sent
             .pop_front()
             .expect("each response has its request");
         self.window.on_response(depth, at.elapsed());
         if call.as_ref().is_none_or(Call::is_cancelled) {
-            self.overtakes += OVERTAKES_PER_WASTE;
+            self.lifo_reads_left += LIFO_READS_PER_WASTED_RESPONSE;
         }
         if verdict.as_ref().is_err_and(ClientError::is_busy) {
             self.resume_at = Some(Instant::now() + BACKOFF_MIN);
-            self.queue.put_back(call);
+            self.queue.requeue(call);
         } else if let Some(call) = call {
             call.finish(verdict.map_err(KeyError::from));
         }
@@ -178,7 +178,7 @@ impl Workload for Reads {
         self.arriving_at = None;
         self.window.on_disconnect();
         self.queue
-            .put_back(self.sent.drain(..).filter_map(|sent| sent.call));
+            .requeue(self.sent.drain(..).filter_map(|sent| sent.call));
     }
 
     fn expire(&mut self, cutoff: Instant, error: &Arc<ClientError>) {

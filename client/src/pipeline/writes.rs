@@ -84,10 +84,10 @@ impl Workload for Writes {
         };
         let is_logged = session.checks_floors() && is_logged_refusal(&response);
         let verdict = match session.produce_ack(response) {
-            Err(error) if !error.is_verdict() => return Err(error),
+            Err(error) if !error.is_definite_refusal() => return Err(error),
             verdict => verdict.map(|ack| ack.base_offset),
         };
-        session.note_verdict(verdict.as_ref().err());
+        session.remember_busy_error(verdict.as_ref().err());
         let lane = self
             .senders
             .pop_front()

@@ -5,7 +5,7 @@ use super::values::Values;
 use quorate_wire::describe_configs::DescribedConfig;
 
 /// Kafka's `ConfigSource` code for a value that is set in the node's static configuration.
-const FILE: i8 = 4;
+const STATIC_CONFIG_SOURCE: i8 = 4;
 const DEFAULT: i8 = 5;
 
 /// Kafka's `ConfigType` code for a boolean setting.
@@ -31,10 +31,10 @@ pub(super) fn is_default(described: &[DescribedConfig], key: &Key, value: u64) -
 }
 
 /// Returns the value of `key` if it was configured explicitly.
-pub(super) fn given<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&'a str> {
+pub(super) fn explicit_value<'a>(described: &'a [DescribedConfig], key: &Key) -> Option<&'a str> {
     let found = described.iter().find(|one| one.name == key.name);
     found
-        .filter(|one| one.config_source == FILE)?
+        .filter(|one| one.config_source == STATIC_CONFIG_SOURCE)?
         .value
         .as_deref()
 }
@@ -49,7 +49,7 @@ pub(super) fn describe(values: &Values) -> Vec<DescribedConfig> {
             name: key.name.to_owned(),
             value: value.map(str::to_owned),
             read_only: true,
-            config_source: values.entry(key).map_or(DEFAULT, |_| FILE),
+            config_source: values.entry(key).map_or(DEFAULT, |_| STATIC_CONFIG_SOURCE),
             is_sensitive,
             synonyms: Vec::new(),
             config_type: match key.kind {

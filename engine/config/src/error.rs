@@ -85,8 +85,8 @@ pub enum ConfigError {
     #[error(
         "{}: {} (line {}, {}) and {} (line {}, {}) are two names of the same key, but their \
          values differ. Remove one of them",
-        path.display(), first.key, first.line, shown(&first.key, &first.value),
-        second.key, second.line, shown(&second.key, &second.value)
+        path.display(), first.key, first.line, redacted_value(&first.key, &first.value),
+        second.key, second.line, redacted_value(&second.key, &second.value)
     )]
     AliasConflict {
         /// The path of the configuration file.
@@ -109,7 +109,7 @@ pub enum ConfigError {
 }
 
 /// Formats a value for an error message, hiding it if the key may hold a secret.
-fn shown(key: &str, value: &str) -> String {
+fn redacted_value(key: &str, value: &str) -> String {
     let key = key.to_lowercase();
     match ["password", "jaas", "secret", "keystore.key"]
         .iter()
@@ -122,7 +122,7 @@ fn shown(key: &str, value: &str) -> String {
 
 /// Returns a hint if `value` contains quotes, a trailing comment or a variable, all of which
 /// `.properties` files take literally.
-pub(crate) fn stray_text(value: &str) -> Option<&'static str> {
+pub(crate) fn stray_text_hint(value: &str) -> Option<&'static str> {
     if value.starts_with(['"', '\'', '“', '‘']) {
         Some("Quotes are part of the value: remove them")
     } else if value.contains(" #") || value.contains("\t#") {
@@ -135,12 +135,12 @@ pub(crate) fn stray_text(value: &str) -> Option<&'static str> {
 }
 
 fn invalid_value(entry: &Property, allowed: keys::Kind, fault: Option<&ValueFault>) -> String {
-    let value = shown(&entry.key, &entry.value);
+    let value = redacted_value(&entry.key, &entry.value);
     let mut text = format!("{} = {value} is not allowed", entry.key);
     if let Some(fault) = fault {
         write!(text, ": {fault}").expect("a String takes everything");
     }
-    if let Some(cause) = stray_text(&entry.value) {
+    if let Some(cause) = stray_text_hint(&entry.value) {
         write!(text, ". {cause}").expect("a String takes everything");
     }
     write!(text, ". Allowed: {allowed}").expect("a String takes everything");
@@ -165,14 +165,14 @@ impl ErrorCollector {
     }
 
     /// Returns the value of `read`, or records its error and returns `None`.
-    pub(crate) fn note<T>(&mut self, read: Result<T, ConfigError>) -> Option<T> {
+    pub(crate) fn ok_or_record<T>(&mut self, read: Result<T, ConfigError>) -> Option<T> {
         read.map_err(|fault| self.add(fault)).ok()
     }
 
     /// Returns the value of `read`, or records its error and returns a default so that validation
     /// can continue.
-    pub(crate) fn take<T: Default>(&mut self, read: Result<T, ConfigError>) -> T {
-        self.note(read).unwrap_or_default()
+    pub(crate) fn value_or_default<T: Default>(&mut self, read: Result<T, ConfigError>) -> T {
+        self.ok_or_record(read).unwrap_or_default()
     }
 
     /// Fails with the collected errors, if any. `advice` is included if there are several and the
@@ -213,7 +213,7 @@ fn list(path: &Path, faults: &[ConfigError], advice: &[&str]) -> String {
     for fault in faults {
         if let Some((key, line)) = kafka_key(fault) {
             unused.push(format!("{key} (line {line})"));
-            hints.extend(unknown::instead(key).filter(|hint| !hints.contains(hint)));
+            hints.extend(unknown::kafka_key_hint(key).filter(|hint| !hints.contains(hint)));
             continue;
         }
         let text = fault.to_string();

@@ -256,7 +256,7 @@ impl ServerConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn quorum_name(&self) -> Option<&str> {
-        let given = described::given(&self.described, &keys::QUORUM_NAME);
+        let given = described::explicit_value(&self.described, &keys::QUORUM_NAME);
         given.map(str::trim).filter(|name| !name.is_empty())
     }
 
@@ -272,7 +272,7 @@ impl ServerConfig {
     #[must_use]
     pub fn sets_segment_bytes(&self) -> bool {
         let keys = [&keys::SEGMENT_BYTES, &keys::INTERNAL_SEGMENT_BYTES];
-        (keys.iter()).any(|key| described::given(&self.described, key).is_some())
+        (keys.iter()).any(|key| described::explicit_value(&self.described, key).is_some())
     }
 
     /// Returns whether the limit of client connections was configured explicitly.
@@ -280,18 +280,19 @@ impl ServerConfig {
     #[must_use]
     pub fn sets_connections_max(&self) -> bool {
         self.connections_max != DEFAULT_CONNECTIONS_MIN
-            || described::given(&self.described, &keys::CONNECTIONS_MAX).is_some()
+            || described::explicit_value(&self.described, &keys::CONNECTIONS_MAX).is_some()
     }
 
     /// Returns whether the admin listener was configured explicitly.
     #[doc(hidden)]
     #[must_use]
     pub fn sets_admin_listener(&self) -> bool {
-        described::given(&self.described, &keys::ADMIN_LISTENER).is_some()
+        described::explicit_value(&self.described, &keys::ADMIN_LISTENER).is_some()
     }
 
     fn has_word(&self, key: &keys::Key, word: &str) -> bool {
-        described::given(&self.described, key).is_some_and(|own| own.eq_ignore_ascii_case(word))
+        described::explicit_value(&self.described, key)
+            .is_some_and(|own| own.eq_ignore_ascii_case(word))
     }
 
     /// Reads and validates the configuration file at `path`.
@@ -337,12 +338,12 @@ impl ServerConfig {
         // Report every missing required key, including those that an earlier error would prevent
         // from being read.
         for key in keys::ALL {
-            faults.note(values.text(key));
+            faults.ok_or_record(values.text(key));
         }
-        faults.note(check_roles(&values));
-        let node_id = faults.take(values.required_int(&keys::NODE_ID));
-        let voters: VoterSet = faults.take(read_voters(&values));
-        let bootstrap_servers = faults.take(read_bootstrap_servers(&values));
+        faults.ok_or_record(check_roles(&values));
+        let node_id = faults.value_or_default(values.required_int(&keys::NODE_ID));
+        let voters: VoterSet = faults.value_or_default(read_voters(&values));
+        let bootstrap_servers = faults.value_or_default(read_bootstrap_servers(&values));
         let (key, or) = (&keys::VOTERS, &keys::BOOTSTRAP_SERVERS);
         if values.entry(key).is_none() && values.entry(or).is_none() {
             faults.add(missing_either(&values, key, or));
@@ -360,7 +361,7 @@ impl ServerConfig {
         }
         let hosts = WildcardHosts::new(node_id, &voters, host_name);
         let (controller_listeners, client_listeners) =
-            faults.take(listeners::read(&values, &hosts));
+            faults.value_or_default(listeners::read(&values, &hosts));
         let security = security::read_security(
             &values,
             node_id,
@@ -369,90 +370,109 @@ impl ServerConfig {
             &mut faults,
         );
         // Accepted for compatibility with Kafka. The value is validated but has no effect.
-        faults.take(values.required_int::<u64>(&keys::APPEND_LINGER));
+        faults.value_or_default(values.required_int::<u64>(&keys::APPEND_LINGER));
         // Adding fields would break the public API, so methods read these keys from `described`.
-        faults.take(values.bool(&keys::ANY_FILE_SYSTEM));
-        faults.take(values.bool(&keys::NEW_ADDRESSES));
-        faults.take(values.one_of(&keys::FOUNDING, &[("majority", ()), ("all", ())]));
+        faults.value_or_default(values.bool(&keys::ANY_FILE_SYSTEM));
+        faults.value_or_default(values.bool(&keys::NEW_ADDRESSES));
+        faults.value_or_default(values.one_of(&keys::FOUNDING, &[("majority", ()), ("all", ())]));
         let config = Self {
             path: values.path().to_owned(),
             node_id,
             controller_listeners,
             client_listeners,
-            log_dir: faults.take(read_log_dir(&values)),
+            log_dir: faults.value_or_default(read_log_dir(&values)),
             voters,
             bootstrap_servers,
-            election_timeout_ms: faults.take(values.required_int(&keys::ELECTION_TIMEOUT)),
-            fetch_timeout_ms: faults.take(values.required_int(&keys::FETCH_TIMEOUT)),
-            progress_timeout_ms: faults.take(read_progress_timeout(&values)),
-            observer_lag_max_ms: Some(faults.take(values.required_int(&keys::OBSERVER_LAG_MAX)))
-                .filter(|ms: &u64| *ms > 0),
-            election_backoff_max_ms: faults.take(values.required_int(&keys::ELECTION_BACKOFF_MAX)),
+            election_timeout_ms: faults
+                .value_or_default(values.required_int(&keys::ELECTION_TIMEOUT)),
+            fetch_timeout_ms: faults.value_or_default(values.required_int(&keys::FETCH_TIMEOUT)),
+            progress_timeout_ms: faults.value_or_default(read_progress_timeout(&values)),
+            observer_lag_max_ms: Some(
+                faults.value_or_default(values.required_int(&keys::OBSERVER_LAG_MAX)),
+            )
+            .filter(|ms: &u64| *ms > 0),
+            election_backoff_max_ms: faults
+                .value_or_default(values.required_int(&keys::ELECTION_BACKOFF_MAX)),
             election_early_jitter_ms: faults
-                .take(values.required_int(&keys::ELECTION_EARLY_JITTER)),
+                .value_or_default(values.required_int(&keys::ELECTION_EARLY_JITTER)),
             hand_over: HandOver {
-                priorities: faults.take(read_priorities(&values)),
-                term_min_ms: faults.take(values.required_int(&keys::LEADER_TERM_MIN)),
+                priorities: faults.value_or_default(read_priorities(&values)),
+                term_min_ms: faults.value_or_default(values.required_int(&keys::LEADER_TERM_MIN)),
                 slow_disk: SlowDisk {
-                    late_ms: faults.take(values.required_int(&keys::SLOW_DISK_MS)),
-                    late_groups: faults.take(values.required_int(&keys::SLOW_DISK_GROUPS)),
-                    window: faults.take(values.required_int(&keys::SLOW_DISK_WINDOW)),
+                    late_ms: faults.value_or_default(values.required_int(&keys::SLOW_DISK_MS)),
+                    late_groups: faults
+                        .value_or_default(values.required_int(&keys::SLOW_DISK_GROUPS)),
+                    window: faults.value_or_default(values.required_int(&keys::SLOW_DISK_WINDOW)),
                 },
             },
-            request_timeout_ms: faults.take(values.required_int(&keys::REQUEST_TIMEOUT)),
-            retry_backoff_ms: faults.take(values.required_int(&keys::RETRY_BACKOFF)),
-            retry_backoff_max_ms: faults.take(values.required_int(&keys::RETRY_BACKOFF_MAX)),
-            fetch_bytes_max: faults.take(values.required_int(&keys::FETCH_MAX_BYTES)),
+            request_timeout_ms: faults
+                .value_or_default(values.required_int(&keys::REQUEST_TIMEOUT)),
+            retry_backoff_ms: faults.value_or_default(values.required_int(&keys::RETRY_BACKOFF)),
+            retry_backoff_max_ms: faults
+                .value_or_default(values.required_int(&keys::RETRY_BACKOFF_MAX)),
+            fetch_bytes_max: faults.value_or_default(values.required_int(&keys::FETCH_MAX_BYTES)),
             fetch_pipeline_depth: faults
-                .take(values.int(&keys::FETCH_PIPELINE_DEPTH))
+                .value_or_default(values.int(&keys::FETCH_PIPELINE_DEPTH))
                 .unwrap_or(1),
             is_pipeline_adaptive: matches!(values.text(&keys::FETCH_PIPELINE_DEPTH), Ok(None)),
-            fetch_hw_linger_ms: faults.take(values.required_int(&keys::FETCH_HW_LINGER)),
-            topic_name: faults.take(read_topic_name(&values)),
-            topic_id: faults.take(read_topic_id(&values)),
-            cluster_id_strict: faults.take(values.bool(&keys::CLUSTER_ID_STRICT)),
-            segment_bytes: faults.take(read_segment_bytes(&values)),
-            snapshot_interval_bytes: faults.take(values.required_int(&keys::SNAPSHOT_INTERVAL)),
-            group_bytes_max: faults.take(values.required_int(&keys::GROUP_BYTES_MAX)),
-            flush_method: faults.take(values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)),
-            unflushed_bytes_max: faults.take(values.required_int(&keys::UNFLUSHED_BYTES_MAX)),
+            fetch_hw_linger_ms: faults
+                .value_or_default(values.required_int(&keys::FETCH_HW_LINGER)),
+            topic_name: faults.value_or_default(read_topic_name(&values)),
+            topic_id: faults.value_or_default(read_topic_id(&values)),
+            cluster_id_strict: faults.value_or_default(values.bool(&keys::CLUSTER_ID_STRICT)),
+            segment_bytes: faults.value_or_default(read_segment_bytes(&values)),
+            snapshot_interval_bytes: faults
+                .value_or_default(values.required_int(&keys::SNAPSHOT_INTERVAL)),
+            group_bytes_max: faults.value_or_default(values.required_int(&keys::GROUP_BYTES_MAX)),
+            flush_method: faults
+                .value_or_default(values.one_of(&keys::FLUSH_METHOD, FLUSH_METHODS)),
+            unflushed_bytes_max: faults
+                .value_or_default(values.required_int(&keys::UNFLUSHED_BYTES_MAX)),
             log_bytes_max: u64::try_from(
-                faults.take(values.required_int::<i64>(&keys::LOG_BYTES_MAX)),
+                faults.value_or_default(values.required_int::<i64>(&keys::LOG_BYTES_MAX)),
             )
             .ok(),
-            catch_up_bytes_per_s: faults.take(values.required_int(&keys::CATCH_UP_BYTES)),
-            tail_bytes: faults.take(values.required_int(&keys::TAIL_BYTES)),
+            catch_up_bytes_per_s: faults
+                .value_or_default(values.required_int(&keys::CATCH_UP_BYTES)),
+            tail_bytes: faults.value_or_default(values.required_int(&keys::TAIL_BYTES)),
             batch_rules: BatchRules {
-                bytes_max: faults.take(values.required_int(&keys::DECOMPRESSED_BYTES_MAX)),
-                for_kraft: faults
-                    .take(values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)])),
+                bytes_max: faults
+                    .value_or_default(values.required_int(&keys::DECOMPRESSED_BYTES_MAX)),
+                for_kraft: faults.value_or_default(
+                    values.one_of(&keys::RECORDS, &[("any", false), ("kraft", true)]),
+                ),
             },
             producers: ProducerLimits {
-                ids_max: faults.take(values.required_int(&keys::PRODUCER_IDS_MAX)),
-                expiration_ms: faults.take(values.required_int(&keys::PRODUCER_ID_EXPIRATION)),
+                ids_max: faults.value_or_default(values.required_int(&keys::PRODUCER_IDS_MAX)),
+                expiration_ms: faults
+                    .value_or_default(values.required_int(&keys::PRODUCER_ID_EXPIRATION)),
             },
-            io_engine: faults.take(values.one_of(&keys::IO_ENGINE, IO_ENGINES)),
-            io_uring_without: faults.take(values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)),
-            cores: faults.take(values.one_of(&keys::CORES, CORES)),
-            wait: faults.take(values.one_of(&keys::WAIT, WAITS)),
-            pin_cpus: faults.take(read_pin_cpus(&values)),
-            client_loops: faults.take(values.required_int(&keys::CLIENT_LOOPS)),
-            frame_bytes_max: faults.take(values.required_int(&keys::FRAME_BYTES_MAX)),
+            io_engine: faults.value_or_default(values.one_of(&keys::IO_ENGINE, IO_ENGINES)),
+            io_uring_without: faults
+                .value_or_default(values.one_of(&keys::IO_URING_WITHOUT, FACILITIES)),
+            cores: faults.value_or_default(values.one_of(&keys::CORES, CORES)),
+            wait: faults.value_or_default(values.one_of(&keys::WAIT, WAITS)),
+            pin_cpus: faults.value_or_default(read_pin_cpus(&values)),
+            client_loops: faults.value_or_default(values.required_int(&keys::CLIENT_LOOPS)),
+            frame_bytes_max: faults.value_or_default(values.required_int(&keys::FRAME_BYTES_MAX)),
             described: described::describe(&values),
             connections_max: faults
-                .take(values.int(&keys::CONNECTIONS_MAX))
+                .value_or_default(values.int(&keys::CONNECTIONS_MAX))
                 .unwrap_or(DEFAULT_CONNECTIONS_MIN),
-            in_flight_bytes_max: faults.take(values.required_int(&keys::IN_FLIGHT_BYTES_MAX)),
-            answers_bytes_max: faults.take(values.required_int(&keys::ANSWERS_BYTES_MAX)),
-            connection_idle_ms: faults.take(values.required_int(&keys::CONNECTION_IDLE)),
+            in_flight_bytes_max: faults
+                .value_or_default(values.required_int(&keys::IN_FLIGHT_BYTES_MAX)),
+            answers_bytes_max: faults
+                .value_or_default(values.required_int(&keys::ANSWERS_BYTES_MAX)),
+            connection_idle_ms: faults
+                .value_or_default(values.required_int(&keys::CONNECTION_IDLE)),
             admin_listener: faults
-                .take(parsed(
+                .value_or_default(parse_value(
                     &values,
                     &keys::ADMIN_LISTENER,
                     endpoints::parse_admin_listener,
                 ))
                 .flatten(),
-            commit_slow_ms: faults.take(values.required_int(&keys::COMMIT_SLOW)),
+            commit_slow_ms: faults.value_or_default(values.required_int(&keys::COMMIT_SLOW)),
             security,
         };
         check_order_of_limits(&values, &mut faults);
@@ -559,7 +579,7 @@ fn missing_either(values: &Values, key: &keys::Key, or: &keys::Key) -> ConfigErr
 }
 
 /// Parses the value of `key` with `parse`, adding the key and line number to any error.
-fn parsed<T>(
+fn parse_value<T>(
     values: &Values,
     key: &'static keys::Key,
     parse: impl FnOnce(&str) -> Result<T, ValueFault>,
@@ -569,7 +589,7 @@ fn parsed<T>(
 }
 
 fn check_roles(values: &Values) -> Result<(), ConfigError> {
-    let roles = parsed(values, &keys::PROCESS_ROLES, |text| {
+    let roles = parse_value(values, &keys::PROCESS_ROLES, |text| {
         let roles = endpoints::items(text)?;
         if roles.contains(&"broker") {
             return Err(ValueFault::BrokerRole);
@@ -583,7 +603,7 @@ fn check_roles(values: &Values) -> Result<(), ConfigError> {
 }
 
 fn read_voters(values: &Values) -> Result<VoterSet, ConfigError> {
-    let voters = parsed(values, &keys::VOTERS, parse_voters)?;
+    let voters = parse_value(values, &keys::VOTERS, parse_voters)?;
     Ok(voters.unwrap_or_default())
 }
 
@@ -594,7 +614,7 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
         let (id, priority): (NodeId, u32) = (id.parse().ok()?, priority.parse().ok()?);
         (id >= 0 && priority <= PRIORITY_MAX).then_some((id, priority))
     };
-    let priorities = parsed(values, &keys::LEADER_PRIORITIES, |text| {
+    let priorities = parse_value(values, &keys::LEADER_PRIORITIES, |text| {
         let priorities: Option<Vec<_>> = endpoints::items(text)?.into_iter().map(parse).collect();
         if let Some(priorities) = &priorities {
             endpoints::reject_duplicates(priorities.iter().map(|(id, _)| id), ToString::to_string)?;
@@ -609,7 +629,7 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
 }
 
 fn read_bootstrap_servers(values: &Values) -> Result<Vec<Endpoint>, ConfigError> {
-    let servers = parsed(values, &keys::BOOTSTRAP_SERVERS, parse_remotes)?;
+    let servers = parse_value(values, &keys::BOOTSTRAP_SERVERS, parse_remotes)?;
     Ok(servers.unwrap_or_default())
 }
 

@@ -7,7 +7,7 @@
 use super::endpoints::{self, ValueFault};
 use super::keys::{self, Key};
 use super::values::Values;
-use super::{ConfigError, ServerConfig, parsed};
+use super::{ConfigError, ServerConfig, parse_value};
 use quorate_raft::{Endpoint, NodeId, VoterSet};
 use quorate_security::{ListenerSettings, Protocol};
 use quorate_wire::ListenerKind;
@@ -146,7 +146,7 @@ pub(super) fn read(
     check_security(values, &named)?;
     let names = &keys::CONTROLLER_LISTENER_NAMES;
     let controllers = required(values, names, |text| named.controllers(text))?;
-    let advertised = parsed(values, &keys::ADVERTISED_LISTENERS, |text| {
+    let advertised = parse_value(values, &keys::ADVERTISED_LISTENERS, |text| {
         named.advertised(text)
     })?;
     let advertised = advertised.unwrap_or_default();
@@ -172,7 +172,7 @@ fn required<T>(
     key: &'static Key,
     parse: impl FnOnce(&str) -> Result<T, ValueFault>,
 ) -> Result<T, ConfigError> {
-    parsed(values, key, parse)?.ok_or_else(|| values.missing(key))
+    parse_value(values, key, parse)?.ok_or_else(|| values.missing(key))
 }
 
 /// Validates the listeners' security protocols. An error is reported against the protocol map if it
@@ -202,7 +202,7 @@ fn protocol_of(map: Option<&str>, name: &str) -> Result<Protocol, ValueFault> {
 ///
 /// # Errors
 /// Fails if a protocol is unknown.
-pub(super) fn secured(
+pub(super) fn resolve_protocols(
     values: &Values,
     kind: ListenerKind,
     listeners: &[Listener],

@@ -23,46 +23,50 @@ pub(super) fn read_security(
     clients: &[Listener],
     faults: &mut ErrorCollector,
 ) -> NodeSettings {
-    let mut listeners = faults.take(listeners::secured(
+    let mut listeners = faults.value_or_default(listeners::resolve_protocols(
         values,
         ListenerKind::Controller,
         controllers,
     ));
-    listeners.extend(faults.take(listeners::secured(values, ListenerKind::Client, clients)));
+    listeners.extend(faults.value_or_default(listeners::resolve_protocols(
+        values,
+        ListenerKind::Client,
+        clients,
+    )));
     if !listeners.is_empty() {
-        faults.note(check_listener_keys(values, &listeners));
+        faults.ok_or_record(check_listener_keys(values, &listeners));
     }
-    let log_dir = faults.take(read_log_dir(values));
+    let log_dir = faults.value_or_default(read_log_dir(values));
     let path = |key, name: &str| match values.entry(key) {
         Some(given) => with_home(Path::new(&given.value)),
         None => log_dir.join(name),
     };
     let super_users = faults
-        .take(values.text(&keys::SUPER_USERS))
+        .value_or_default(values.text(&keys::SUPER_USERS))
         .unwrap_or_default()
         .split(';');
     let super_users = super_users.map(str::trim).filter(|user| !user.is_empty());
     let rules_file = path(&keys::ACLS_FILE, "acls.txt");
-    let has_rules = match faults.take(values.text(&keys::AUTHORIZER)) {
+    let has_rules = match faults.value_or_default(values.text(&keys::AUTHORIZER)) {
         None => false,
-        Some(_) => faults.take(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
+        Some(_) => faults.value_or_default(values.one_of(&keys::AUTHORIZER, AUTHORIZERS)),
     };
     // Only the range is checked here. Each listener reads the value where it is used.
-    faults.take(values.required_int::<u64>(&keys::MAX_REAUTH));
+    faults.value_or_default(values.required_int::<u64>(&keys::MAX_REAUTH));
     let mut security = values.security();
-    if faults.take(values.bool(&keys::SECURITY_DOWNGRADE)) {
+    if faults.value_or_default(values.bool(&keys::SECURITY_DOWNGRADE)) {
         security.insert(keys::SECURITY_DOWNGRADE.name.to_owned(), "true".to_owned());
     }
     NodeSettings {
         node_id,
-        topic: faults.take(read_topic_name(values)),
+        topic: faults.value_or_default(read_topic_name(values)),
         listeners,
         values: security,
         users_file: path(&keys::USERS_FILE, "users.txt"),
         rules_file: has_rules.then_some(rules_file),
         super_users: super_users.map(str::to_owned).collect(),
-        allows_without_rule: faults.take(values.bool(&keys::ALLOW_EVERYONE)),
-        takes_plain_peers: faults.take(values.bool(&keys::PLAINTEXT_PEERS)),
+        allows_without_rule: faults.value_or_default(values.bool(&keys::ALLOW_EVERYONE)),
+        takes_plain_peers: faults.value_or_default(values.bool(&keys::PLAINTEXT_PEERS)),
     }
 }
 

@@ -23,7 +23,7 @@ fn with(lines: &str) -> Result<ServerConfig, ConfigError> {
 }
 
 /// Parses the minimal configuration with the line for `key` replaced by `line`.
-fn replaced(key: &str, line: &str) -> Result<ServerConfig, ConfigError> {
+fn parse_with_line(key: &str, line: &str) -> Result<ServerConfig, ConfigError> {
     let is_key = |l: &&str| l.split('=').next() == Some(key);
     assert!(MINIMAL.lines().any(|l| is_key(&l)), "{key}");
     let lines: Vec<_> = MINIMAL
@@ -172,8 +172,8 @@ fn every_older_name_sets_its_key() {
             } else {
                 ""
             };
-            let old = replaced(line, &format!("{rest}{old}")).unwrap();
-            let new = replaced(line, &format!("{rest}{new}")).unwrap();
+            let old = parse_with_line(line, &format!("{rest}{old}")).unwrap();
+            let new = parse_with_line(line, &format!("{rest}{new}")).unwrap();
             assert_eq!(old, new, "{alias}");
         }
     }
@@ -207,7 +207,7 @@ fn required_keys_are_named_when_missing() {
         "controller.quorum.voters",
     ] {
         for line in [String::new(), format!("{key}=")] {
-            let message = message(replaced(key, &line));
+            let message = message(parse_with_line(key, &line));
             assert!(message.contains(key), "{key}: {message}");
             assert!(!message.contains("is not allowed"), "{key}: {message}");
         }
@@ -301,7 +301,7 @@ fn wrong_values_of_required_keys_are_told() {
             ":1 is listed twice",
         ),
     ] {
-        let message = message(replaced(key, line));
+        let message = message(parse_with_line(key, line));
         assert!(message.contains(says), "{line}: {message}");
         assert!(message.contains("server.properties:"), "{line}: {message}");
     }
@@ -309,20 +309,25 @@ fn wrong_values_of_required_keys_are_told() {
 
 #[test]
 fn trailing_spaces_do_not_count() {
-    assert_eq!(replaced("node.id", "node.id = 1  \t").unwrap().node_id, 1);
+    assert_eq!(
+        parse_with_line("node.id", "node.id = 1  \t")
+            .unwrap()
+            .node_id,
+        1
+    );
 }
 
 #[test]
 fn a_node_outside_the_voters_or_with_bootstrap_servers_alone_is_an_observer() {
     assert!(
-        replaced("node.id", "node.id=9")
+        parse_with_line("node.id", "node.id=9")
             .unwrap()
             .voters
             .get(9)
             .is_none()
     );
     let line = "controller.quorum.bootstrap.servers=vip:9093";
-    let config = replaced("controller.quorum.voters", line).unwrap();
+    let config = parse_with_line("controller.quorum.voters", line).unwrap();
     assert!(config.voters.is_empty());
     assert_eq!(config.bootstrap_servers.len(), 1);
 }

@@ -41,7 +41,7 @@ const POLICY: &str = "`quorate quorum policy` sets which records the log keeps";
 const REQUEST: &str = "quorate.frame.max.bytes sets the largest request";
 
 /// The prefixes of Kafka keys that have a different equivalent in Quorate, each with a hint.
-const INSTEAD: &[(&str, &str)] = &[
+const KAFKA_KEY_HINTS: &[(&str, &str)] = &[
     ("broker.id", "node.id sets the id of a node"),
     (
         "connections.max.idle.",
@@ -68,12 +68,14 @@ const INSTEAD: &[(&str, &str)] = &[
 
 /// Returns whether an unknown key looks like a Kafka-only setting.
 pub(crate) fn is_kafka_only(key: &str) -> bool {
-    instead(key).is_some() || KAFKA.iter().any(|start| key.starts_with(start))
+    kafka_key_hint(key).is_some() || KAFKA.iter().any(|start| key.starts_with(start))
 }
 
 /// Returns a hint about Quorate's equivalent of a Kafka key, if there is one.
-pub(crate) fn instead(key: &str) -> Option<&'static str> {
-    let found = INSTEAD.iter().find(|(start, _)| key.starts_with(start));
+pub(crate) fn kafka_key_hint(key: &str) -> Option<&'static str> {
+    let found = KAFKA_KEY_HINTS
+        .iter()
+        .find(|(start, _)| key.starts_with(start));
     found.map(|(_, hint)| *hint)
 }
 
@@ -91,7 +93,7 @@ pub(crate) fn describe(key: &str, value: &str) -> String {
 /// Returns advice on how to fix an unknown key.
 fn advice(key: &str) -> String {
     if is_kafka_only(key) {
-        let hint = instead(key)
+        let hint = kafka_key_hint(key)
             .map(|hint| format!(". {hint}"))
             .unwrap_or_default();
         return format!("Only Kafka has this key: remove the line{hint}");

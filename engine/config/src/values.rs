@@ -3,7 +3,7 @@
 //! Aliases are resolved and unknown keys are rejected here. Checks that involve several keys belong
 //! to [`super::ServerConfig`].
 
-use super::error::{ErrorCollector, stray_text};
+use super::error::{ErrorCollector, stray_text_hint};
 use super::keys::{self, Absent, Key, Kind};
 use super::{ConfigError, ValueFault};
 use quorate_properties::{PropertiesError, Property, with_home};
@@ -37,7 +37,7 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     let path = with_home(Path::new(value));
     let relative = "A relative path is resolved against the working directory: write an absolute \
                     path to run the node from any directory";
-    let cause = stray_text(value).or(path.is_relative().then_some(relative))?;
+    let cause = stray_text_hint(value).or(path.is_relative().then_some(relative))?;
     let (file, path) = (file.display(), std::path::absolute(path).ok()?);
     Some(format!(
         "{file}:{line}: {key} = {value:?} means {}. {cause}",
@@ -107,7 +107,7 @@ impl Values {
             warnings: Vec::new(),
         };
         for entry in entries {
-            let Some(mut property) = faults.note(entry.map_err(syntax)) else {
+            let Some(mut property) = faults.ok_or_record(entry.map_err(syntax)) else {
                 continue;
             };
             let trimmed = property.value.trim_end();
@@ -115,7 +115,7 @@ impl Values {
             values.warnings.extend(path_warning(path, &property));
             let reduced = reduce_segment_size(path, &mut property);
             values.warnings.extend(reduced);
-            faults.note(values.add(property));
+            faults.ok_or_record(values.add(property));
         }
         values
     }

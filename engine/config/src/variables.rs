@@ -40,7 +40,7 @@ pub(crate) fn read(
         if OF_THE_BUILD.contains(&rest) {
             continue;
         }
-        let name = dotted(rest);
+        let name = to_key_name(rest);
         let Some(key) = key_of(&name) else {
             if resembles_key(&name) || flags.iter().any(|flag| is_typo(&upper, flag)) {
                 return Err(refusal(&variable, &name, flags));
@@ -62,7 +62,7 @@ pub(crate) fn read(
 
 /// Converts a variable name to a key name. As in Kafka's container images, `_` becomes `.`, `__`
 /// becomes `_`, and `___` becomes `-`.
-fn dotted(name: &str) -> String {
+fn to_key_name(name: &str) -> String {
     let name = name.to_lowercase().replace("___", "-");
     let parts: Vec<String> = name
         .split("__")

@@ -20,7 +20,7 @@ pub(crate) struct Link {
     /// Application calls for the raft loop, bounded by the limit on open calls.
     pub calls: SegQueue<Call>,
     /// Results from the apply thread, bounded by the window of work sent to it.
-    pub reports: SegQueue<Report>,
+    pub apply_results: SegQueue<Report>,
     /// Local reads, which the apply thread serves between other work items.
     pub local_reads: SegQueue<Order>,
     /// Whether the application has requested a graceful stop.
@@ -35,7 +35,7 @@ pub(crate) struct Link {
     pub durable: OnceLock<Arc<DurableProgress>>,
     pub peer_pages: OnceLock<HttpPages>,
     /// Observers to which this leader should announce itself.
-    pub invitations: ArrayQueue<Peer>,
+    pub observers_to_invite: ArrayQueue<Peer>,
 }
 
 impl Link {
@@ -44,7 +44,7 @@ impl Link {
             spec,
             progress,
             calls: SegQueue::new(),
-            reports: SegQueue::new(),
+            apply_results: SegQueue::new(),
             local_reads: SegQueue::new(),
             is_stopping: AtomicBool::new(false),
             spare_orders: ArrayQueue::new(4),
@@ -55,7 +55,7 @@ impl Link {
             pages: OnceLock::new(),
             durable: OnceLock::new(),
             peer_pages: OnceLock::new(),
-            invitations: ArrayQueue::new(16),
+            observers_to_invite: ArrayQueue::new(16),
         })
     }
 
@@ -73,7 +73,7 @@ pub(crate) struct LoopEnd {
     pub link: Arc<Link>,
     pub orders: Sender<Vec<Order>>,
     /// The promise that `Node::start` waits on.
-    pub begun: Option<Arc<Promise<()>>>,
+    pub startup_promise: Option<Arc<Promise<()>>>,
     /// Whether the voter ports were freshly assigned, so that no older quorum can contact them.
     pub has_new_addresses: bool,
 }

@@ -34,7 +34,7 @@ pub(crate) struct ThreadGroup {
 struct Members {
     threads: Vec<JoinHandle<()>>,
     wakers: Vec<Box<dyn Fn() + Send>>,
-    kept: Vec<Box<dyn Send>>,
+    kept_alive: Vec<Box<dyn Send>>,
 }
 
 fn current() -> Option<Arc<ThreadGroup>> {
@@ -101,7 +101,7 @@ pub(crate) fn wake_at_end(wake: impl Fn() + Send + 'static) {
 
 /// Keeps `value` alive until all threads of the group have exited.
 pub(crate) fn keep(value: impl Send + 'static) {
-    current().inspect(|group| group.members().kept.push(Box::new(value)));
+    current().inspect(|group| group.members().kept_alive.push(Box::new(value)));
 }
 
 impl ThreadGroup {

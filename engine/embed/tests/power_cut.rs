@@ -33,7 +33,7 @@ fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() 
             let [_] = nodes[1].numbers("snapshot");
         }
         let [before] = nodes[2].numbers("get open");
-        nodes[1].tell("add open 60000");
+        nodes[1].send_line("add open 60000");
         let [seen] = wait_for("a part of them", || {
             Some(nodes[2].numbers("get open")).filter(|[sum]| *sum > before + 2000)
         });

@@ -51,13 +51,13 @@ limits! {
 struct Hits {
     count: AtomicU64,
     /// The earliest time at which this limit may be logged again, in seconds since `START`.
-    next_line: AtomicU64,
+    next_log_at_s: AtomicU64,
 }
 
 static HITS: [Hits; LIMITS.len()] = [const {
     Hits {
         count: AtomicU64::new(0),
-        next_line: AtomicU64::new(0),
+        next_log_at_s: AtomicU64::new(0),
     }
 }; LIMITS.len()];
 
@@ -72,7 +72,7 @@ impl Limit {
         let now = START.elapsed().as_secs();
         let is_due = |next| (next <= now).then_some(now + LOG_PERIOD_S);
         if (hits
-            .next_line
+            .next_log_at_s
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, is_due))
         .is_ok()
         {

@@ -38,9 +38,9 @@ mod yaml;
 
 use crate::api::messages::MemberInfo;
 use crate::server::listener::Server;
-use crate::server::member::{Member, Place};
-use crate::server::members::listed;
-use crate::server::registration::Departure;
+use crate::server::member::{Member, MemberSetup};
+use crate::server::members::local_member_list;
+use crate::server::registration::ExitReason;
 use crate::server::{background, waiting};
 use crate::state::ids::member_id;
 use crate::state::machine::Machine;
@@ -144,7 +144,7 @@ async fn serve(
     let mut cluster = cluster::Cluster::of(flags, found.flags)?;
     cluster.is_first_start = found.is_first_start;
     if is_forced && found.is_first_start && dir.join(directory::BACKUP).exists() {
-        cluster.leave_others_out();
+        cluster.keep_only_self();
     }
     let rules = rules::of(flags)?;
     if cluster.first.is_removed && !is_forced {
@@ -189,7 +189,9 @@ async fn serve(
         if flags.switch("assume-stopped")? == Some(true) {
             setup.config = setup.config.assume_stopped();
         }
-    } else if let Some(address) = joining::find_remover(&setup.config, &cluster).await {
+    } else if let Some(address) =
+        joining::find_peer_reporting_removal(&setup.config, &cluster).await
+    {
         notices::log_removal_by_peer(dir, &address);
         return Ok(Next::End);
     }
@@ -204,7 +206,7 @@ async fn serve(
     }
     let layout = layout.unwrap_or(Layout::Nested);
     let peer_url = cluster.advertised.to_string();
-    let place = Place {
+    let place = MemberSetup {
         open_peer_port: (!setup.peers.need_certificate).then(|| cluster.listener.to_string()),
         info: MemberInfo {
             id: member_id(cluster.id),
@@ -215,7 +217,7 @@ async fn serve(
         },
         initial_members: cluster.initial_members(),
         is_forced: is_forced || is_copy && !keeps_members,
-        follows_update: cluster.follows_update(),
+        has_updated_peer_url: cluster.has_updated_peer_url(),
     };
     let start_files = problems::StartFiles {
         dir: dir.clone(),
@@ -276,7 +278,8 @@ async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn
         ..
     } = *supervisor;
     if member.cluster.initialized()
-        && let Err(error) = updates::note(member, dir, layout, cluster, &mut cluster.first.clone())
+        && let Err(error) =
+            updates::persist_if_changed(member, dir, layout, cluster, &mut cluster.first.clone())
     {
         tracing::warn!("{error}");
     }
@@ -288,13 +291,13 @@ async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn
         return Err(error.into());
     }
     // If `member` was replaced under the running process, the next start must still notice.
-    if !witness::has_gone_back(dir) {
+    if !witness::is_log_rolled_back(dir) {
         outdate_copies(dir, layout, false);
     }
     match stop {
         Stop::Exit => Ok(Next::End),
         Stop::NewPeerUrl | Stop::NewLayout => Ok(Next::StartAgain),
-        Stop::Departure(Departure::Removed) => {
+        Stop::Departure(ExitReason::Removed) => {
             // A directory that has never served can still join once the member is added again.
             if cluster.first.cluster_id.is_some() || member.cluster.initialized() {
                 directory::update(&layout.files(dir), |first| first.is_removed = true)?;
@@ -302,12 +305,16 @@ async fn finish(supervisor: &Supervisor<'_>, stop: Stop) -> Result<Next, Box<dyn
             notices::log_removal(dir);
             Ok(Next::End)
         }
-        Stop::Departure(Departure::ListedUnderOtherId) => {
-            conversion::reset_to_join(dir, layout, &cluster.flags_to_join(&listed(member)))?;
+        Stop::Departure(ExitReason::ListedUnderOtherId) => {
+            conversion::reset_to_join(
+                dir,
+                layout,
+                &cluster.flags_to_join(&local_member_list(member)),
+            )?;
             Ok(Next::StartAgain)
         }
-        Stop::Departure(Departure::Duplicate) => {
-            Err(notices::duplicate(member.info.id, &cluster.name).into())
+        Stop::Departure(ExitReason::Duplicate) => {
+            Err(notices::duplicate_id_error(member.info.id, &cluster.name).into())
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::api::error;
 use crate::api::messages::{Empty, StatusResponse, Upgrade};
 use crate::start::directory;
 use crate::state::backup;
-use access::{Access, explained};
+use access::{Access, with_login_hint};
 use clap::{Args, Parser};
 use copy::End;
 use freeze::Freeze;
@@ -108,7 +108,7 @@ struct Source {
 
 impl Source {
     fn unreadable(&self, error: error::Error) -> String {
-        format!("cannot read {}: {}", self.from, explained(&error))
+        format!("cannot read {}: {}", self.from, with_login_hint(&error))
     }
 
     /// Runs the copy operation `work` with the stop condition that `--no-wait` and `--freeze`
@@ -187,7 +187,7 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
     let (mut store, quota) = read.await.map_err(|error| source.unreadable(error))?;
     // A source that keeps accepting writes will use the next revisions itself.
     store.cluster.bump = (!source.no_wait).then_some(0);
-    directory::write_whole(file, |out| backup::write(&store, BufWriter::new(out)))?;
+    directory::write_atomically(file, |out| backup::write(&store, BufWriter::new(out)))?;
     println!(
         "{} has {}. They take {} bytes of the quota{}",
         file.display(),
@@ -225,7 +225,7 @@ async fn freeze(Endpoint { endpoint, access }: &Endpoint) -> Result<(), String> 
     let freeze = Freeze::announce(endpoint, access);
     let work = async {
         let client = access.connect(endpoint).await?;
-        let failed = |error| format!("cannot freeze {endpoint}: {}", explained(&error));
+        let failed = |error| format!("cannot freeze {endpoint}: {}", with_login_hint(&error));
         freeze.raise(&client).await.map_err(failed)?;
         println!(
             "the last revision is {}. Now run: {} snapshot save FILE",
@@ -249,7 +249,7 @@ async fn upgrade(Endpoint { endpoint, access }: &Endpoint, version: u32) -> Resu
             "{endpoint} does not support this command. Run this release of quorate-etcd on all \
              members first"
         ),
-        _ => format!("cannot upgrade {endpoint}: {}", explained(&error)),
+        _ => format!("cannot upgrade {endpoint}: {}", with_login_hint(&error)),
     })?;
     let reached = response.version.max(2);
     if reached < version {

@@ -63,7 +63,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long the node's status is cached. This limits queries to the raft loop to 50 per second,
 /// regardless of the HTTP request rate.
-pub(crate) const FRESH_MS: u64 = 20;
+pub(crate) const STATUS_CACHE_MS: u64 = 20;
 
 /// Static information about a running node.
 #[derive(Clone, Debug)]
@@ -179,7 +179,7 @@ impl Pages {
             loops: Arc::default(),
             files: None,
             history: History::default(),
-            asked: None,
+            last_query: None,
         })))
     }
 
@@ -224,7 +224,7 @@ impl Pages {
             let begun = Instant::now();
             if begun >= next_sample {
                 let Listener { history, admin, .. } = &mut *self.lock();
-                history.take(admin.clock.read().wall_ms, &admin.metrics);
+                history.record_sample(admin.clock.read().wall_ms, &admin.metrics);
                 loops.sample(admin.clock.instant());
                 next_sample = begun + history::INTERVAL;
             }
@@ -253,7 +253,7 @@ struct Listener {
     files: Option<FileCounter>,
     history: History,
     /// The time of the last status query, and its error if it failed.
-    asked: Option<(quorate_raft::Instant, Option<Silence>)>,
+    last_query: Option<(quorate_raft::Instant, Option<Silence>)>,
 }
 
 impl Listener {
@@ -266,7 +266,7 @@ impl Listener {
     }
 
     fn metrics(&mut self) -> String {
-        let now = self.ask();
+        let now = self.refresh_status();
         self.start_file_counter();
         let files = self.files.as_mut().and_then(FileCounter::count);
         self.scrape(now, files).text()
@@ -276,12 +276,12 @@ impl Listener {
         match &*request.path {
             "/" => Response::new(200, HTML, PAGE),
             "/livez" => {
-                let now = self.ask();
+                let now = self.refresh_status();
                 let check = health::liveness(now.instant, self.silence());
                 health_response(&[check], &[], request.has("verbose"))
             }
             "/readyz" => {
-                let now = self.ask();
+                let now = self.refresh_status();
                 let problems = self.admin.shared.problems.current(now.instant);
                 let mut problems: Vec<_> = problems.iter().map(DescribedProblem::from).collect();
                 problems.extend(loop_metrics::problems(
@@ -306,28 +306,28 @@ impl Listener {
 
     /// Refreshes the node's status from the raft loop unless the cached one is fresh. Returns the
     /// current time.
-    fn ask(&mut self) -> Now {
+    fn refresh_status(&mut self) -> Now {
         if let Some(id) = self.admin.inquirer.cluster_id.get() {
             self.admin.facts.cluster_id.clone_from(id);
         }
         let now = self.admin.clock.read();
-        let is_fresh = |at: quorate_raft::Instant| now.instant.ms_since(at) < FRESH_MS;
+        let is_fresh = |at: quorate_raft::Instant| now.instant.ms_since(at) < STATUS_CACHE_MS;
         if !self
-            .asked
+            .last_query
             .is_some_and(|(at, silence)| silence.is_none() && is_fresh(at))
         {
             let asked = self.admin.inquirer.ask(now.instant, RESPONSE_TIMEOUT);
-            self.asked = Some((now.instant, asked.err()));
+            self.last_query = Some((now.instant, asked.err()));
         }
         // Read the clock again, because the query may have blocked.
         self.admin.clock.read()
     }
 
     fn silence(&self) -> Option<Silence> {
-        self.asked.and_then(|(_, silence)| silence)
+        self.last_query.and_then(|(_, silence)| silence)
     }
 
-    fn known(&self) -> Result<&NodeStatus, Silence> {
+    fn last_status(&self) -> Result<&NodeStatus, Silence> {
         match (self.silence(), self.admin.inquirer.last()) {
             (None, Some(status)) => Ok(status),
             (silence, _) => Err(silence.unwrap_or(Silence::NotStarted)),
@@ -335,8 +335,11 @@ impl Listener {
     }
 
     fn readiness(&self, now: Now) -> Vec<Check> {
-        let mut checks =
-            health::readiness(now.instant, self.known(), self.admin.inquirer.details());
+        let mut checks = health::readiness(
+            now.instant,
+            self.last_status(),
+            self.admin.inquirer.details(),
+        );
         let is_storing_id = self.admin.inquirer.is_storing_history_id();
         checks.extend(is_storing_id.then(health::unstored_history_id));
         checks.extend(health::snapshots(self.admin.inquirer.snapshot_failures()));
@@ -357,7 +360,7 @@ impl Listener {
             syncs: &self.syncs,
             loops: &self.loops,
             log_queue: (self.log_queue)(),
-            status: self.known(),
+            status: self.last_status(),
             last: self.admin.inquirer.last(),
             readiness: self.readiness(now),
             groups: self.admin.inquirer.groups(),
@@ -371,7 +374,7 @@ impl Listener {
 
     fn status(&mut self) -> Response {
         self.admin.inquirer.want_leader_view();
-        let now = self.ask();
+        let now = self.refresh_status();
         let checks = self.readiness(now);
         let facts = &self.admin.facts;
         let last = self.admin.inquirer.last();

@@ -11,7 +11,7 @@
 mod disk_problems;
 mod uncounted;
 
-use crate::admin::FRESH_MS;
+use crate::admin::STATUS_CACHE_MS;
 use crate::admin::inquiry::{Change, Details, LeaderView, NodeStatus, Respondent};
 use crate::latency::{LatencyReport, Sampler, StatusPage};
 use crate::metrics::{CommitTrace, Metrics, ReplicationTrace, refusal_of};
@@ -26,14 +26,14 @@ use quorate_storage::{LogDone, LogEvent, ReadError, StampedBatch};
 use quorate_wire::{ApiRequest, ApiResponse};
 use std::sync::Arc;
 use std::time::Duration;
-use uncounted::Uncounted;
+use uncounted::UncountedVoters;
 
 /// The rate limit for logging conflicting messages, which an untrusted peer on a controller
 /// listener can send without limit.
-const CONFLICT_LINES: Throttle = Throttle::new(10, 10_000);
+const CONFLICT_LOG_LIMIT: Throttle = Throttle::new(10, 10_000);
 
 /// The rate limit for logging read errors, because readers keep retrying damaged records.
-const READ_FAULT_LINES: Throttle = Throttle::new(10, 10_000);
+const READ_ERROR_LOG_LIMIT: Throttle = Throttle::new(10, 10_000);
 
 /// Turns the raft loop's events into metrics, warnings and status reports.
 pub struct Observer {
@@ -50,7 +50,7 @@ pub struct Observer {
     quota_level: QuotaLevel,
     read_fault_lines: Throttle,
     disks: DiskProblems,
-    uncounted: Uncounted,
+    uncounted: UncountedVoters,
     problems: Problems,
     disk_free: Option<u64>,
     /// The time until which the admin listener may read gauges without a new status request.
@@ -71,7 +71,7 @@ struct IterationAppends {
     fetched: u64,
     end: Offset,
     /// The arrival time of the oldest Produce request in this iteration.
-    received: Option<Instant>,
+    oldest_request_at: Option<Instant>,
 }
 
 impl Observer {
@@ -98,9 +98,9 @@ impl Observer {
                 reason: "starting",
             },
             vitals: Vitals::default(),
-            conflict_lines: CONFLICT_LINES,
+            conflict_lines: CONFLICT_LOG_LIMIT,
             quota_level: QuotaLevel::Ample,
-            uncounted: Uncounted::new(problems.clone()),
+            uncounted: UncountedVoters::new(problems.clone()),
             disks: DiskProblems::new(problems.clone()),
             problems,
             disk_free: None,
@@ -110,7 +110,7 @@ impl Observer {
             latency: Sampler::default(),
             page: None,
             unflushed_bytes_max: 0,
-            read_fault_lines: READ_FAULT_LINES,
+            read_fault_lines: READ_ERROR_LOG_LIMIT,
         }
     }
 
@@ -120,7 +120,10 @@ impl Observer {
         if let ApiRequest::Produce(_) = request {
             let waited = now.0.saturating_sub(origin.received.0);
             self.metrics.commits.queue.record(waited);
-            let oldest = self.appends.received.get_or_insert(origin.received);
+            let oldest = self
+                .appends
+                .oldest_request_at
+                .get_or_insert(origin.received);
             *oldest = (*oldest).min(origin.received);
         }
     }
@@ -292,7 +295,7 @@ impl Observer {
         let appends = std::mem::take(&mut self.appends);
         let raft = &self.metrics.raft;
         if appends.batches > 0 {
-            let received = appends.received.unwrap_or(now);
+            let received = appends.oldest_request_at.unwrap_or(now);
             self.trace
                 .on_appended(now, appends.end, appends.batches, received);
             if core.role() == Role::Leader {
@@ -319,7 +322,7 @@ impl Observer {
 
     #[cfg(feature = "released")]
     pub(crate) fn replace_problems(&mut self, problems: Problems) {
-        self.uncounted = Uncounted::new(problems.clone());
+        self.uncounted = UncountedVoters::new(problems.clone());
         self.disks = DiskProblems::new(problems.clone());
         self.problems = problems;
     }
@@ -341,11 +344,11 @@ impl Observer {
     /// after a status request, and otherwise every 20 ms.
     pub fn wants_gauges(&mut self, now: Instant) -> bool {
         if self.respondent.is_asked() {
-            self.read_until = now.plus_ms(2 * FRESH_MS);
+            self.read_until = now.plus_ms(2 * STATUS_CACHE_MS);
         }
         let is_due = now < self.read_until || now >= self.gauges_at;
         if is_due {
-            self.gauges_at = now.plus_ms(FRESH_MS);
+            self.gauges_at = now.plus_ms(STATUS_CACHE_MS);
         }
         is_due
     }

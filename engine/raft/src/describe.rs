@@ -22,13 +22,13 @@ impl Raft {
     /// Records the start id of a fetching process, which identifies its current run. If an observer
     /// alternates between two start ids, two copies of its data directory are running, and the
     /// duplicate is recorded.
-    pub(crate) fn note_start(&mut self, now: Instant, sender: &Introduction) {
+    pub(crate) fn record_start_id(&mut self, now: Instant, sender: &Introduction) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(sender.replica)
             && progress.start != sender.start
         {
-            let is_back = progress.former_start == sender.start;
-            (progress.former_start, progress.start) = (progress.start, sender.start);
+            let is_back = progress.previous_start_id == sender.start;
+            (progress.previous_start_id, progress.start) = (progress.start, sender.start);
             if is_back && leader.observers.get(sender.replica).is_some() {
                 leader
                     .duplicate
@@ -77,7 +77,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        if !leader.has_begun {
+        if !leader.has_appended_leader_change {
             return None;
         }
         let own = ReplicaDescription {
@@ -150,8 +150,10 @@ impl Raft {
                     leader.high_watermark <= self.committed,
                     "a commit without an output"
                 );
-                assert!(!leader.has_begun || self.log.last_epoch() == election.epoch);
-                assert!(leader.has_begun || self.log.end() == leader.epoch_start);
+                assert!(
+                    !leader.has_appended_leader_change || self.log.last_epoch() == election.epoch
+                );
+                assert!(leader.has_appended_leader_change || self.log.end() == leader.epoch_start);
             }
         }
         let may_be_observer = matches!(role, Role::Unattached | Role::Follower);
@@ -165,6 +167,6 @@ fn describe_replica(progress: &Progress) -> ReplicaDescription {
         log_end_offset: progress.end,
         last_fetch: progress.last_fetch,
         last_caught_up: progress.last_caught_up,
-        trouble: progress.trouble,
+        trouble: progress.disk_problems,
     }
 }

@@ -62,7 +62,7 @@ const REFUSED_MAX: usize = 16;
 /// disk.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
-const NAMES_DISK: u64 = 0x5164;
+const DISK_ID_FLAG: u64 = 0x5164;
 
 /// Builds a start id, which identifies one run of a process.
 ///
@@ -72,21 +72,21 @@ const NAMES_DISK: u64 = 0x5164;
 #[must_use]
 pub fn start_id(disk: u32, random: u64) -> u64 {
     const LOW: u64 = 0xff_ffff;
-    NAMES_DISK << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
+    DISK_ID_FLAG << 48 | (u64::from(disk) & LOW) << 24 | random & LOW
 }
 
 /// Returns whether a start id contains a disk identifier. Older releases use fully random ids.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
-pub(crate) fn names_disk(start: u64) -> bool {
-    start >> 48 == NAMES_DISK
+pub(crate) fn contains_disk_id(start: u64) -> bool {
+    start >> 48 == DISK_ID_FLAG
 }
 
 /// Returns whether two start ids are known to come from different disks.
 ///
 /// A start id identifies one run of a process, and changes with each restart.
 pub(crate) fn are_on_other_disks(one: u64, other: u64) -> bool {
-    names_disk(one) && names_disk(other) && one >> 24 != other >> 24
+    contains_disk_id(one) && contains_disk_id(other) && one >> 24 != other >> 24
 }
 
 /// The identity and capabilities that a process sends before its first message on a connection.
@@ -178,11 +178,11 @@ impl RefusalReason {
 
 /// The process that currently acts as a given voter, with information on its liveness.
 #[derive(Clone, Debug)]
-pub(crate) struct HolderEntry {
+pub(crate) struct VoterProcessEntry {
     pub(crate) holder: Holder,
     pub(crate) seen_at: Instant,
     /// The time at which the process's connection closed, unless it has been seen since.
-    pub(crate) left_at: Option<Instant>,
+    pub(crate) disconnected_at: Option<Instant>,
     pub(crate) endpoint: Option<Endpoint>,
     /// The last time at which a process with a different directory tried to use the voter id.
     pub(crate) claimed_at: Option<Instant>,
@@ -191,12 +191,12 @@ pub(crate) struct HolderEntry {
     pub(crate) vacant_since: u64,
 }
 
-impl HolderEntry {
+impl VoterProcessEntry {
     fn new(holder: Holder, now: Instant) -> Self {
         Self {
             holder,
             seen_at: now,
-            left_at: None,
+            disconnected_at: None,
             endpoint: None,
             claimed_at: None,
             vacant_since: 0,
@@ -214,12 +214,12 @@ pub(crate) struct Identities {
     /// Whether this node has lost its stored table of which process acts as each voter. This is
     /// assumed if the table was empty at startup, although the node has been part of a quorum (its
     /// log has a history id).
-    pub(crate) has_lost_holders: bool,
-    pub(crate) own: Introduction,
+    pub(crate) has_lost_voter_table: bool,
+    pub(crate) own_identity: Introduction,
     /// The process that currently acts as each of the other voters, by node id.
-    pub(crate) held: BTreeMap<NodeId, HolderEntry>,
-    /// The version of `held`, the table of which process acts as each voter. Each change that must
-    /// be persisted increments it.
+    pub(crate) voter_processes: BTreeMap<NodeId, VoterProcessEntry>,
+    /// The version of `voter_processes`, the table of which process acts as each voter. Each change
+    /// that must be persisted increments it.
     pub(crate) version: u64,
     pub(crate) stored: u64,
     /// The process that responds at each peer's address, and whether its voter list differs from
@@ -239,7 +239,7 @@ pub(crate) struct Identities {
     pub(crate) latest: Instant,
     pub(crate) refused: Vec<RefusedPeer>,
     /// The processes that are, or may be, clones of other voters.
-    pub(crate) suspects: Vec<clones::Suspect>,
+    pub(crate) suspected_clones: Vec<clones::SuspectedClone>,
     /// Whether the leader has refused this process as a clone.
     pub(crate) is_clone: bool,
     /// The latest epoch in which this replica is known to have led, or followed a leader.
@@ -255,16 +255,16 @@ impl Identities {
         start: u64,
     ) {
         self.clear_suspect(ReplicaKey { id, directory_id }, start);
-        let held = self.held.entry(id);
+        let held = self.voter_processes.entry(id);
         let holder = Holder {
             id,
             directory_id,
             start,
         };
-        let held = held.or_insert_with(|| HolderEntry::new(holder, now));
+        let held = held.or_insert_with(|| VoterProcessEntry::new(holder, now));
         held.holder = holder;
         held.seen_at = now;
-        held.left_at = None;
+        held.disconnected_at = None;
         self.version += 1;
         if held.is_vacant() {
             held.vacant_since = self.version;
@@ -272,9 +272,9 @@ impl Identities {
     }
 
     pub(crate) fn on_seen(&mut self, id: NodeId, now: Instant, endpoint: Option<&Endpoint>) {
-        if let Some(held) = self.held.get_mut(&id) {
+        if let Some(held) = self.voter_processes.get_mut(&id) {
             held.seen_at = now;
-            held.left_at = None;
+            held.disconnected_at = None;
             if let Some(endpoint) = endpoint {
                 endpoint.store_in(&mut held.endpoint);
             }
@@ -283,11 +283,11 @@ impl Identities {
 
     /// Returns whether the process that acts as voter `id` is presumed to be alive.
     pub(crate) fn is_alive(&self, id: NodeId, now: Instant, fetch_timeout_ms: u64) -> bool {
-        let Some(held) = self.held.get(&id) else {
+        let Some(held) = self.voter_processes.get(&id) else {
             return false;
         };
         let is_recent = |at: Instant| now.ms_since(at) < fetch_timeout_ms;
-        match held.left_at {
+        match held.disconnected_at {
             Some(left_at) => now.ms_since(left_at) < RECONNECT_MS,
             None => is_recent(held.seen_at) || self.confirmed_at.is_some_and(is_recent),
         }
@@ -305,16 +305,16 @@ impl Identities {
         sender: Option<&Introduction>,
         fetch_timeout_ms: u64,
     ) -> bool {
-        let held = self.held.get(&replica.id);
-        let is_own = replica.id == self.own.replica.id;
+        let held = self.voter_processes.get(&replica.id);
+        let is_own = replica.id == self.own_identity.replica.id;
         let holder = match held {
             Some(held) => held.holder.directory_id,
-            None if is_own => self.own.replica.directory_id,
+            None if is_own => self.own_identity.replica.directory_id,
             None => DirectoryId::UNDEFINED,
         };
         let holder_endpoint = match held {
             Some(held) => held.endpoint.clone(),
-            None => is_own.then(|| self.own.endpoint.clone()),
+            None => is_own.then(|| self.own_identity.endpoint.clone()),
         };
         let start = sender.map_or(0, |sender| sender.start);
         let is_known = |peer: &RefusedPeer| {
@@ -341,7 +341,7 @@ impl Identities {
     }
 
     /// Removes a process from the list of refused peers.
-    pub(crate) fn accept(&mut self, replica: ReplicaKey, start: u64) {
+    pub(crate) fn clear_refusal(&mut self, replica: ReplicaKey, start: u64) {
         self.refused
             .retain(|refused| (refused.replica, refused.start) != (replica, start));
     }
@@ -358,20 +358,21 @@ impl Raft {
         let is_other = |holder: &&Holder| {
             holder.id != own.replica.id && self.voters().get(holder.id).is_some()
         };
-        let held = holders.iter().filter(is_other).map(|holder| {
-            let held = HolderEntry {
+        let voter_processes = holders.iter().filter(is_other).map(|holder| {
+            let voter_processes = VoterProcessEntry {
                 vacant_since: 1,
-                ..HolderEntry::new(*holder, now)
+                ..VoterProcessEntry::new(*holder, now)
             };
-            (holder.id, held)
+            (holder.id, voter_processes)
         });
-        let held: BTreeMap<NodeId, HolderEntry> = held.collect();
-        let is_former = |one: &Holder| one.id != own.replica.id && !held.contains_key(&one.id);
+        let voter_processes: BTreeMap<NodeId, VoterProcessEntry> = voter_processes.collect();
+        let is_former =
+            |one: &Holder| one.id != own.replica.id && !voter_processes.contains_key(&one.id);
         let has_former_voters = holders.iter().any(is_former);
         self.identities = Some(Identities {
-            has_lost_holders: holders.is_empty() && self.history().id != 0,
-            held,
-            own,
+            has_lost_voter_table: holders.is_empty() && self.history().id != 0,
+            voter_processes,
+            own_identity: own,
             version: 1 + u64::from(has_former_voters),
             stored: 1,
             responding: BTreeMap::new(),
@@ -380,20 +381,22 @@ impl Raft {
             leads_since: now,
             latest: now,
             refused: Vec::new(),
-            suspects: Vec::new(),
+            suspected_clones: Vec::new(),
             is_clone: false,
             leader_epoch: self
                 .leader_id()
                 .map_or(self.log.last_epoch(), |_| self.epoch()),
         });
-        self.forget_holders_as_observer();
+        self.clear_voter_table_if_observer();
         self.start_discovery(now);
     }
 
     /// Returns the identity of the local process, if [`Raft::identify`] was called.
     #[must_use]
     pub fn introduction(&self) -> Option<&Introduction> {
-        self.identities.as_ref().map(|identities| &identities.own)
+        self.identities
+            .as_ref()
+            .map(|identities| &identities.own_identity)
     }
 
     /// Handles a request if its sender passes the identity checks, and otherwise responds with an
@@ -407,11 +410,11 @@ impl Raft {
         stamp: Option<&Stamp>,
         out: &mut Outputs,
     ) {
-        if let Some((reason, replica)) = self.why_refused(now, sender, request, stamp) {
+        if let Some((reason, replica)) = self.refusal_reason(now, sender, request, stamp) {
             self.refuse_process(now, reason, replica, sender, out);
             let mut error = reason.error();
             if let Some(sender) = sender.filter(|_| reason == RefusalReason::CopiedDirectory) {
-                self.suspect(now, sender);
+                self.probe_if_possible_clone(now, sender);
                 if self.must_stop_clone(sender) {
                     error = ErrorCode::DUPLICATE_VOTER;
                 }
@@ -438,13 +441,13 @@ impl Raft {
     /// Records the identity of the process at the address of `peer`. Later responses from `peer`
     /// are attributed to that process.
     pub fn on_introduced(&mut self, now: Instant, peer: NodeId, introduction: &Introduction) {
-        let has_other_voters = self.has_other_voters(introduction);
+        let has_other_voters = self.has_conflicting_voters(introduction);
         // Until this replica has records, the processes at these addresses may belong to an earlier
         // quorum.
-        if !has_other_voters && !self.listens_first() {
+        if !has_other_voters && !self.must_listen_for_quorum() {
             self.check_voter(now, peer, introduction, false, None);
         }
-        self.on_probe_introduced(peer, introduction);
+        self.on_probe_identity(peer, introduction);
         if let Some(identities) = &mut self.identities {
             let known = identities.responding.get(&peer);
             if known.is_none_or(|(known, _)| known != introduction) {
@@ -455,7 +458,7 @@ impl Raft {
     }
 
     /// Returns the identity of the process at the address of `peer`, if it sent one.
-    pub(crate) fn process_behind(&self, peer: NodeId) -> Option<&Introduction> {
+    pub(crate) fn process_at_address(&self, peer: NodeId) -> Option<&Introduction> {
         let responding = self.identities.as_ref()?.responding.get(&peer);
         responding.map(|(process, _)| process)
     }
@@ -463,10 +466,10 @@ impl Raft {
     /// Reports that `sender` closed its connection to this replica.
     pub fn on_sender_left(&mut self, now: Instant, sender: &Introduction) {
         if let Some(identities) = &mut self.identities
-            && let Some(held) = identities.held.get_mut(&sender.replica.id)
+            && let Some(held) = identities.voter_processes.get_mut(&sender.replica.id)
             && held.holder.start == sender.start
         {
-            held.left_at = Some(now);
+            held.disconnected_at = Some(now);
         }
     }
 
@@ -502,7 +505,7 @@ impl Raft {
     #[must_use]
     pub fn holders(&self) -> Vec<Holder> {
         let identities = self.identities.iter();
-        let held = identities.flat_map(|identities| identities.held.values());
+        let held = identities.flat_map(|identities| identities.voter_processes.values());
         held.map(|held| held.holder).collect()
     }
 
@@ -511,12 +514,12 @@ impl Raft {
     ///
     /// Observers are not told about replaced disks. If this replica later became a voter, a stale
     /// table would make it refuse a legitimate peer.
-    pub(crate) fn forget_holders_as_observer(&mut self) {
+    pub(crate) fn clear_voter_table_if_observer(&mut self) {
         let is_observer = self.has_voters_in_log() && !self.is_voter();
         if let Some(identities) = self.identities.as_mut().filter(|_| is_observer)
-            && !identities.held.is_empty()
+            && !identities.voter_processes.is_empty()
         {
-            identities.held.clear();
+            identities.voter_processes.clear();
             identities.version += 1;
         }
     }
@@ -549,7 +552,10 @@ impl Identities {
     /// Returns whether a process with a different directory recently tried to replace voter `id`.
     pub(crate) fn is_claimed(&self, id: NodeId, now: Instant) -> bool {
         const RECENT_MS: u64 = 5_000;
-        let claimed_at = self.held.get(&id).and_then(|held| held.claimed_at);
+        let claimed_at = self
+            .voter_processes
+            .get(&id)
+            .and_then(|held| held.claimed_at);
         claimed_at.is_some_and(|at| now.ms_since(at) < RECENT_MS)
     }
 }

@@ -91,7 +91,7 @@ pub enum VoterChangeError {
 
 /// The next action of a reassignment.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Step {
+enum ReassignmentStep {
     Write(VoterSet),
     HandOver,
     Wait,
@@ -195,12 +195,16 @@ impl Raft {
             return Err(VoterChangeError::InvalidVoters);
         }
         let record = record.clone();
-        self.check_change(now, self.needs_of_target(now, &record, target)?, out)?;
+        self.check_change(
+            now,
+            self.responses_required_for_target(now, &record, target)?,
+            out,
+        )?;
         let is_in_log = match &record.reassignment {
             Some(known) => known.target == target,
             None => {
                 let order = target.iter().map(|key| &key.id);
-                is_reached(&record.voters, target) && order.eq(&record.order)
+                matches_target(&record.voters, target) && order.eq(&record.order)
             }
         };
         if is_in_log {
@@ -216,13 +220,13 @@ impl Raft {
             target: target.to_vec(),
             original: original.unwrap_or_else(before),
         };
-        let offset = self.append_step(now, voters, reassignment, out);
+        let offset = self.append_next_voter_set(now, voters, reassignment, out);
         self.settle(now, out);
         Ok(offset)
     }
 
     /// Returns which replicas must respond before a reassignment to `target` is accepted.
-    fn needs_of_target(
+    fn responses_required_for_target(
         &self,
         now: Instant,
         record: &VotersRecord,
@@ -234,11 +238,11 @@ impl Raft {
             Some(known) if known.target == target => return Ok(needs),
             // An operator who names the current voters may mean a new directory that has not
             // fetched yet.
-            None if is_reached(&record.voters, target) => {
+            None if matches_target(&record.voters, target) => {
                 if live < target.len() {
                     return Err(VoterChangeError::NotCaughtUp);
                 }
-                needs.each_of = target.to_vec();
+                needs.mandatory_replicas = target.to_vec();
             }
             _ if live <= target.len() / 2 && !self.is_mutant(Mutant::MajorityNotChecked) => {
                 return Err(VoterChangeError::NoMajority);
@@ -281,7 +285,7 @@ impl Raft {
                 target: known.original.clone(),
                 original: known.original,
             };
-            self.append_step(now, voters, back, out)
+            self.append_next_voter_set(now, voters, back, out)
         };
         self.settle(now, out);
         Ok(offset)
@@ -311,7 +315,7 @@ impl Raft {
     /// Records the endpoint and capabilities of the sender of a Fetch. If a voter's address has
     /// changed, tries to update it in the log.
     pub(crate) fn on_fetched_by(&mut self, now: Instant, sender: &Introduction, out: &mut Outputs) {
-        self.note_start(now, sender);
+        self.record_start_id(now, sender);
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -341,7 +345,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return None;
         };
-        leader.known(key)?.endpoint.clone()
+        leader.replica_progress(key)?.endpoint.clone()
     }
 
     /// Returns the key of the replica with the given node id and start id, if it fetches from this
@@ -442,10 +446,10 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
         };
-        if !leader.has_begun || self.has_storage_failed {
+        if !leader.has_appended_leader_change || self.has_storage_failed {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
         }
-        if leader.is_handing_over() {
+        if leader.is_transferring_leadership() {
             return Err(VoterChangeError::HandingOver);
         }
         let newest = self.voters.record().map(|record| record.offset);
@@ -515,7 +519,7 @@ impl Raft {
         };
         // The process behind a closed connection has most likely died.
         let fetches = |known: &Progress| known.is_live(now, self.config.fetch_timeout_ms);
-        key == self.config.local || leader.known(key).is_some_and(fetches)
+        key == self.config.local || leader.replica_progress(key).is_some_and(fetches)
     }
 
     /// Returns whether a node has not fetched from this leader for so long that clients should not
@@ -533,8 +537,8 @@ impl Raft {
         let heard_at = fetched
             .max()
             .flatten()
-            .unwrap_or(leader.since)
-            .max(leader.since);
+            .unwrap_or(leader.leading_since)
+            .max(leader.leading_since);
         id != self.local_id() && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
@@ -547,7 +551,7 @@ impl Raft {
             return 0;
         };
         let search_ms = self.liveness_timeout_ms() + self.config.retry_backoff_max_ms;
-        search_ms.saturating_sub(now.ms_since(leader.since))
+        search_ms.saturating_sub(now.ms_since(leader.leading_since))
     }
 
     /// Returns how long a replica must be silent to be presumed dead.
@@ -571,14 +575,17 @@ impl Raft {
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let is_live = |key: &ReplicaKey| {
-            let known = leader.known(*key);
+            let known = leader.replica_progress(*key);
             let stays = staying.contains(*key) || self.is_mutant(Mutant::LeavingVoterLeads);
             let known = known.filter(|known| !known.is_locked());
             stays && known.is_some_and(|known| known.has_fetched_within(now, fetch_timeout_ms))
         };
         // Prefer a Quorate node, because a Kafka leader does not continue a reassignment.
-        let takes_steps =
-            |key: &ReplicaKey| leader.known(*key).is_some_and(|known| known.start != 0);
+        let takes_steps = |key: &ReplicaKey| {
+            leader
+                .replica_progress(*key)
+                .is_some_and(|known| known.start != 0)
+        };
         let there: Vec<ReplicaKey> = self
             .successors(now, leader)
             .into_iter()
@@ -595,14 +602,14 @@ impl Raft {
 
     /// Appends the next voter set of a reassignment. The final set ends the reassignment, and lists
     /// the voters in the order in which the operator gave them.
-    fn append_step(
+    fn append_next_voter_set(
         &mut self,
         now: Instant,
         voters: VoterSet,
         reassignment: Reassignment,
         out: &mut Outputs,
     ) -> Offset {
-        if is_reached(&voters, &reassignment.target) {
+        if matches_target(&voters, &reassignment.target) {
             return self.append_voters(now, voters, None, &reassignment.target, out);
         }
         self.append_voters(now, voters, Some(reassignment), &[], out)
@@ -633,7 +640,7 @@ impl Raft {
         let mut order: Vec<NodeId> = first.iter().map(|key| key.id).collect();
         order.extend(before.iter().flat_map(|record| &record.order));
         order.extend(voters.voters().iter().map(|voter| voter.key.id));
-        let order = without_repeats(order, &voters);
+        let order = distinct_voter_ids(order, &voters);
         let end = Offset(self.log.end().0 + records);
         let base_offset = self.log.append_to(end, epoch);
         let offset = Offset(end.0 - 1);
@@ -664,14 +671,14 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        leader.adopt(now, &others, check_quorum_at, serves_uncommitted);
+        leader.set_tracked_voters(now, &others, check_quorum_at, serves_uncommitted);
         // The next change needs a round of its own.
         leader.checks.clear();
         // The process that fetched as an observer holds the id from now on.
         if let Some(identities) = &mut self.identities {
             for (id, progress) in leader.voters.iter() {
                 let directory_id = progress.key.directory_id;
-                let known = identities.held.get(id).map(|held| held.holder);
+                let known = identities.voter_processes.get(id).map(|held| held.holder);
                 let is_known = known.is_some_and(|known| {
                     (known.directory_id, known.start) == (directory_id, progress.start)
                 });
@@ -693,16 +700,19 @@ impl Raft {
 
     /// Drops the state kept about replicas that are no longer voters.
     pub(crate) fn forget_former_voters(&mut self) {
-        self.forget_holders_as_observer();
+        self.clear_voter_table_if_observer();
         let voters = self.voters.current();
-        self.gone.retain(|id| voters.get(*id).is_some());
+        self.unreachable_voters
+            .retain(|id| voters.get(*id).is_some());
         self.eligibility.retain_voters(voters);
         if let Some(identities) = &mut self.identities {
-            let before = identities.held.len();
-            identities.held.retain(|id, _| voters.get(*id).is_some());
+            let before = identities.voter_processes.len();
+            identities
+                .voter_processes
+                .retain(|id, _| voters.get(*id).is_some());
             // Persist the removal, or the stale holder would apply after a restart if its id is
             // added again.
-            identities.version += u64::from(identities.held.len() < before);
+            identities.version += u64::from(identities.voter_processes.len() < before);
         }
     }
 
@@ -721,7 +731,7 @@ impl Raft {
     }
 
     /// Takes the next step of a reassignment, if there is one and it can be taken.
-    pub(crate) fn maybe_take_step(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_advance_reassignment(&mut self, now: Instant, out: &mut Outputs) {
         let leader_since = match &self.state {
             State::Leader(leader) => leader.epoch_start,
             _ => return,
@@ -744,13 +754,13 @@ impl Raft {
             return;
         };
         match self.next_step(now, &record.voters, &reassignment.target) {
-            Step::Write(voters) if self.has_live_majority(now, &voters) => {
-                let needs = self.needs_of_step(now, &voters);
+            ReassignmentStep::Write(voters) if self.has_live_majority(now, &voters) => {
+                let needs = self.responses_required_for_step(now, &voters);
                 if self.check_change(now, needs, out).is_ok() {
-                    self.append_step(now, voters, reassignment, out);
+                    self.append_next_voter_set(now, voters, reassignment, out);
                 }
             }
-            Step::HandOver => {
+            ReassignmentStep::HandOver => {
                 let mut staying = record.voters.clone();
                 for voter in record.voters.voters() {
                     if !reassignment.target.contains(&voter.key) {
@@ -759,7 +769,7 @@ impl Raft {
                 }
                 self.transfer_before_removal(now, &staying, out);
             }
-            Step::Write(_) | Step::Wait => {}
+            ReassignmentStep::Write(_) | ReassignmentStep::Wait => {}
         }
     }
 
@@ -767,14 +777,14 @@ impl Raft {
     ///
     /// Dead voters are removed first. So any other step waits until each remaining outgoing voter
     /// has responded or is presumed dead.
-    fn needs_of_step(&self, now: Instant, next: &VoterSet) -> RequiredResponses {
+    fn responses_required_for_step(&self, now: Instant, next: &VoterSet) -> RequiredResponses {
         let mut needs = RequiredResponses::of_change(self.voters(), next);
         needs.is_step = true;
         let keys = self.voters().voters().iter().map(|voter| voter.key);
         let mut removed = keys.clone().filter(|key| !has(next, *key));
         if !removed.any(|key| self.is_dead(now, key)) && !self.is_mutant(Mutant::DeadRemovedLast) {
             let leaving = keys.filter(|key| has(next, *key) && self.is_leaving(*key));
-            needs.each_of.extend(leaving);
+            needs.mandatory_replicas.extend(leaving);
         }
         needs
     }
@@ -785,14 +795,23 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let last_fetch = leader.known(key).and_then(|progress| progress.last_fetch);
-        let heard_at = last_fetch.unwrap_or(leader.since).max(leader.since);
+        let last_fetch = leader
+            .replica_progress(key)
+            .and_then(|progress| progress.last_fetch);
+        let heard_at = last_fetch
+            .unwrap_or(leader.leading_since)
+            .max(leader.leading_since);
         key != self.config.local && now.ms_since(heard_at) >= self.liveness_timeout_ms()
     }
 
-    fn next_step(&self, now: Instant, voters: &VoterSet, target: &[ReplicaKey]) -> Step {
+    fn next_step(
+        &self,
+        now: Instant,
+        voters: &VoterSet,
+        target: &[ReplicaKey],
+    ) -> ReassignmentStep {
         let State::Leader(leader) = &self.state else {
-            return Step::Wait;
+            return ReassignmentStep::Wait;
         };
         let local = self.config.local;
         let keys = || voters.voters().iter().map(|voter| voter.key);
@@ -805,7 +824,7 @@ impl Raft {
         // next failure fatal.
         let first = leaving.iter().find(|key| self.is_dead(now, **key));
         if let Some(silent) = first.filter(|_| !self.is_mutant(Mutant::DeadRemovedLast)) {
-            return Step::Write(without(voters, *silent));
+            return ReassignmentStep::Write(without(voters, *silent));
         }
         if !joining.is_empty() && joining.len() >= leaving.len() {
             let is_free =
@@ -814,21 +833,21 @@ impl Raft {
             let ready = ready.filter(|key| !self.is_too_old(**key) && self.is_promotable(key.id));
             let ready = ready.filter_map(|key| leader.observers.get(*key));
             let ready =
-                ready.filter(|one| one.as_voter().is_some_and(|it| self.is_reached_at(&it)));
+                ready.filter(|one| one.as_voter().is_some_and(|it| self.is_verified_at(&it)));
             let best = ready.max_by_key(|progress| progress.end);
             if let Some(best) = best.and_then(Progress::as_voter) {
-                return Step::Write(with(voters, best));
+                return ReassignmentStep::Write(with(voters, best));
             }
             // A new directory with an existing id can only be added after the old voter is removed.
             let has_old = |key: &ReplicaKey| voters.get(key.id).is_some();
             if !joining.iter().all(has_old) {
-                return Step::Wait;
+                return ReassignmentStep::Wait;
             }
         }
         match leaving.iter().find(|key| **key != local) {
-            Some(other) => Step::Write(without(voters, *other)),
-            None if leaving.is_empty() => Step::Wait,
-            None => Step::HandOver,
+            Some(other) => ReassignmentStep::Write(without(voters, *other)),
+            None if leaving.is_empty() => ReassignmentStep::Wait,
+            None => ReassignmentStep::HandOver,
         }
     }
 
@@ -857,7 +876,7 @@ impl Progress {
 
 impl Leader {
     /// Returns the replication progress of a voter or observer.
-    pub(crate) fn known(&self, key: ReplicaKey) -> Option<&Progress> {
+    pub(crate) fn replica_progress(&self, key: ReplicaKey) -> Option<&Progress> {
         match self.voters.get(&key.id) {
             Some(voter) if voter.key == key => Some(voter),
             _ => self.observers.get(key),
@@ -865,7 +884,7 @@ impl Leader {
     }
 
     /// Makes `others` the tracked voters, and moves former voters to the observers.
-    fn adopt(
+    fn set_tracked_voters(
         &mut self,
         now: Instant,
         others: &[ReplicaKey],
@@ -894,10 +913,10 @@ impl Leader {
         self.fetched.retain(|id| self.voters.contains_key(id));
         self.serves_uncommitted = serves_uncommitted;
         if self.voters.is_empty() {
-            (self.check_quorum_deadline, self.begin_deadline) = (None, None);
+            (self.check_quorum_deadline, self.announce_deadline) = (None, None);
         } else {
             self.check_quorum_deadline.get_or_insert(check_quorum_at);
-            self.begin_deadline.get_or_insert(now.plus_ms(1));
+            self.announce_deadline.get_or_insert(now.plus_ms(1));
         }
     }
 }
@@ -912,7 +931,7 @@ fn without(voters: &VoterSet, key: ReplicaKey) -> VoterSet {
 }
 
 /// Removes duplicates and non-voters from `ids`, preserving the order.
-fn without_repeats(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
+fn distinct_voter_ids(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
     let mut once = Vec::with_capacity(voters.len());
     for id in ids {
         if voters.get(id).is_some() && !once.contains(&id) {
@@ -923,7 +942,7 @@ fn without_repeats(ids: Vec<NodeId>, voters: &VoterSet) -> Vec<NodeId> {
 }
 
 /// Returns whether `voters` consists of exactly the replicas in `target`.
-fn is_reached(voters: &VoterSet, target: &[ReplicaKey]) -> bool {
+fn matches_target(voters: &VoterSet, target: &[ReplicaKey]) -> bool {
     voters.len() == target.len() && target.iter().all(|key| has(voters, *key))
 }
 

@@ -214,8 +214,8 @@ impl Raft {
         let held = self
             .identities
             .as_ref()
-            .and_then(|known| known.held.get(&id));
-        held.is_some_and(|held| held.holder.start == start && held.left_at.is_none())
+            .and_then(|known| known.voter_processes.get(&id));
+        held.is_some_and(|held| held.holder.start == start && held.disconnected_at.is_none())
     }
 
     pub(crate) fn older_release(&self) -> Option<u8> {
@@ -244,7 +244,7 @@ impl Raft {
     }
 
     /// Returns the offset that an injected bug makes a follower treat as flushed, if any.
-    pub(crate) fn mistaken_flush(&self) -> Option<Offset> {
+    pub(crate) fn falsely_flushed_offset(&self) -> Option<Offset> {
         let end = self.log.end();
         match self.mutation.mutant? {
             Mutant::FollowerAcknowledgesUnflushed => Some(end),
@@ -268,7 +268,7 @@ impl Raft {
 
     pub(crate) const fn before_cut(&self) {}
 
-    pub(crate) const fn mistaken_flush(&self) -> Option<Offset> {
+    pub(crate) const fn falsely_flushed_offset(&self) -> Option<Offset> {
         None
     }
 }

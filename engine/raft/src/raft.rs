@@ -101,12 +101,12 @@ pub struct Raft {
     /// The voters presumed down, because they refused a connection or went silent as leader. A
     /// voter is removed when it responds. The list is cleared when this replica becomes leader or
     /// follower, or resigns.
-    pub(crate) gone: Vec<NodeId>,
+    pub(crate) unreachable_voters: Vec<NodeId>,
     /// The voter addresses that differ from those in the voter set.
     pub(crate) addresses: Addresses,
     pub(crate) discovery: Discovery,
     /// The last time at which this replica's log reached the leader's high watermark.
-    pub(crate) current_at: Option<Instant>,
+    pub(crate) caught_up_at: Option<Instant>,
     /// The only nodes that a reassignment may promote, or `None` if it may promote any.
     pub(crate) promotable: Option<Vec<NodeId>>,
     /// A voter that does not support pre-votes, if any. While there is one, this replica waits for
@@ -117,13 +117,13 @@ pub struct Raft {
     pub(crate) has_abandoned_pre_vote: bool,
     /// Whether this replica failed to reach a majority, as leader or in a pre-vote, and has not
     /// found a leader since.
-    pub(crate) is_cut_off: bool,
+    pub(crate) is_isolated: bool,
     /// The transfer rate measurement for the Fetch response being received.
-    pub(crate) arriving: Arrival,
+    pub(crate) receive_rate: Arrival,
     /// The leader's recent response delays, or `None` if fast failure detection is disabled.
     pub(crate) delays: Option<Delays>,
     /// The estimated time to persist a vote.
-    pub(crate) save_time: SaveTime,
+    pub(crate) vote_persist_time: SaveTime,
     /// Elections lost since a leader was last known.
     pub(crate) lost_elections: u32,
     pub(crate) shutdown: Shutdown,
@@ -169,9 +169,9 @@ impl Raft {
 
     /// Drops a pending incoming request because its connection has closed.
     pub fn forget_request(&mut self, token: RequestToken) {
-        self.election.forget(token);
+        self.election.drop_response(token);
         if let State::Leader(leader) = &mut self.state
-            && let Some(voter) = leader.forget(token)
+            && let Some(voter) = leader.drop_parked_fetch(token)
         {
             self.on_voter_left(voter);
         }
@@ -219,7 +219,7 @@ impl Raft {
     /// Panics if the write was never requested.
     pub fn on_election_persisted(&mut self, now: Instant, seq: ElectionSeq, out: &mut Outputs) {
         self.election.on_persisted(seq);
-        self.save_time.on_saved(now, seq);
+        self.vote_persist_time.on_saved(now, seq);
         self.settle(now, out);
     }
 
@@ -262,7 +262,7 @@ impl Raft {
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
     pub fn finish_turn(&mut self, now: Instant, out: &mut Outputs) {
-        self.respond_to_parked_with_news(now, out);
+        self.respond_to_ready_fetches(now, out);
         self.ask_for_confirmation(now, out);
     }
 
@@ -316,7 +316,7 @@ impl Raft {
     /// without its knowledge.
     #[must_use]
     pub fn is_cut_off(&self) -> bool {
-        self.is_cut_off
+        self.is_isolated
     }
 
     /// Returns the current epoch, and the leader's id and endpoint if known.
@@ -395,7 +395,7 @@ impl Raft {
     pub fn is_voter(&self) -> bool {
         match self.is_mutant(Mutant::VotersCountLate) {
             true => self.voters().contains(self.config.local),
-            false => self.voters.has_local(),
+            false => self.voters.is_local_voter(),
         }
     }
 
@@ -424,7 +424,7 @@ impl Raft {
     /// has not caught up since startup.
     #[must_use]
     pub fn behind_ms(&self, now: Instant) -> Option<u64> {
-        self.current_at.map(|at| now.ms_since(at))
+        self.caught_up_at.map(|at| now.ms_since(at))
     }
 
     /// Returns the status of the quorum, or `None` unless this replica is an established leader.

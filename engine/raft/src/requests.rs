@@ -118,7 +118,7 @@ impl RequestManager {
 
     /// Abandons the outstanding Fetches, so that the records in their responses are ignored.
     /// Pipelined Fetches and discovery probes are not affected.
-    pub(crate) fn forget_fetches(&mut self) {
+    pub(crate) fn abandon_fetches(&mut self) {
         for destination in self.destinations.values_mut() {
             if let Connection::Awaiting {
                 kind: RequestKind::Fetch,
@@ -197,7 +197,7 @@ impl RequestManager {
         }
     }
 
-    pub(crate) fn succeeded(&mut self, peer: NodeId) {
+    pub(crate) fn on_success(&mut self, peer: NodeId) {
         self.destination(peer).failures = 0;
     }
 
@@ -225,7 +225,7 @@ impl RequestManager {
     }
 
     /// Records a failed request and starts a backoff, which grows with each consecutive failure.
-    pub(crate) fn failed(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
+    pub(crate) fn on_failure(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         let (base, max) = (self.retry_backoff_ms, self.retry_backoff_max_ms);
         let destination = self.destination(peer);
         destination.failures = destination.failures.saturating_add(1);
@@ -240,7 +240,7 @@ impl RequestManager {
     /// leader.
     pub(crate) fn back_off_briefly(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
         self.destination(peer).failures = 0;
-        self.failed(now, peer, rng);
+        self.on_failure(now, peer, rng);
     }
 
     /// Fails the requests that have timed out, and ends expired backoffs.
@@ -256,7 +256,7 @@ impl RequestManager {
             }
         }
         if let Some(peer) = timed_out {
-            self.failed(now, peer, rng);
+            self.on_failure(now, peer, rng);
             // Timeouts are rare, and each recursion handles one peer.
             self.expire(now, rng);
         }
@@ -349,14 +349,14 @@ mod tests {
     fn success_ends_the_row_of_failures() {
         let (mut requests, mut rng) = (manager(), Rng::new(1));
         for _ in 0..6 {
-            requests.failed(ms(0), 2, &mut rng);
+            requests.on_failure(ms(0), 2, &mut rng);
         }
         assert!(requests.next_deadline() > Some(ms(400)));
         requests.expire(ms(2000), &mut rng);
         let id = requests.start(ms(2000), 2, RequestKind::Fetch);
         requests.complete(2, id);
-        requests.succeeded(2);
-        requests.failed(ms(2000), 2, &mut rng);
+        requests.on_success(2);
+        requests.on_failure(ms(2000), 2, &mut rng);
         assert!(requests.next_deadline() <= Some(ms(2024)));
         requests.expire(ms(2024), &mut rng);
         assert!(requests.is_ready(2));

@@ -35,7 +35,7 @@ impl Raft {
         self.on_voter_reachable(from);
         self.note_clone_refusal(kind, response);
         if !self.is_trusted(now, from, response, stamp, out) {
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
         match (kind, response) {
@@ -64,7 +64,7 @@ impl Raft {
                 }
             }
             _ => {
-                self.requests.failed(now, from, &mut self.rng);
+                self.requests.on_failure(now, from, &mut self.rng);
                 self.conflict("a response to another kind of request", Some(from), out);
             }
         }
@@ -112,7 +112,7 @@ impl Raft {
             self.requests.disconnected(now, from, &mut self.rng);
             return;
         }
-        self.requests.failed(now, from, &mut self.rng);
+        self.requests.on_failure(now, from, &mut self.rng);
         match failure {
             RequestFailure::Refused => {
                 self.on_voter_unreachable(from);
@@ -137,7 +137,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         if response.error == ErrorCode::UNSUPPORTED_VERSION {
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             self.on_pre_vote_unsupported(now, from, out);
             return;
         }
@@ -145,7 +145,7 @@ impl Raft {
             return;
         }
         if !response.error.is_none() {
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
         let granted = response.granted && self.accept_bootstrap_vote(from, stamp);
@@ -169,7 +169,7 @@ impl Raft {
             return false;
         }
         if !response.error.is_none() {
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
         }
         response.error.is_none()
     }
@@ -189,7 +189,7 @@ impl Raft {
         }
         match self.state {
             State::Follower(_) => {
-                self.take_fetch_response(now, from, response, batches, voters, stamp, out)
+                self.handle_fetch_response(now, from, response, batches, voters, stamp, out)
             }
             // The search for a leader found none yet.
             _ => self.requests.back_off_briefly(now, from, &mut self.rng),
@@ -215,7 +215,7 @@ impl Raft {
                 self.report_implausible_epoch(from, out);
             }
             self.check_peer_epoch_lag(from, info.epoch, stamp, out);
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             return false;
         }
         match (info.leader_id.filter(|id| *id >= 0), self.leader_id()) {
@@ -241,7 +241,7 @@ impl Raft {
         out: &mut Outputs,
     ) -> bool {
         self.conflict(what, Some(from), out);
-        self.requests.failed(now, from, &mut self.rng);
+        self.requests.on_failure(now, from, &mut self.rng);
         false
     }
 

@@ -59,14 +59,14 @@ impl Raft {
             State::Candidate(state) => (&state.tally, false),
             _ => return,
         };
-        let is_out = |id: NodeId| match tally.answer(id) {
+        let is_out = |id: NodeId| match tally.vote_of(id) {
             None => true,
             Some(granted) => pre_vote && !granted,
         };
         let asked: Vec<NodeId> = self.other_voters().filter(|id| is_out(*id)).collect();
         for voter in self.ready_voters(&asked) {
             let request = Request::Vote(VoteRequest {
-                voter: (self.held_key(voter.id)).or_else(|| self.voter_key(voter.id)),
+                voter: (self.known_replica_key(voter.id)).or_else(|| self.voter_key(voter.id)),
                 epoch: self.epoch(),
                 replica: self.config.local,
                 last: self.log.durable_position(),
@@ -100,20 +100,21 @@ impl Raft {
             return;
         };
         let version = self.holders_version();
-        let is_asked = |voter: &Progress| voter.is_silent || voter.stored_holders_version < version;
+        let is_asked =
+            |voter: &Progress| voter.is_silent || voter.stored_voter_table_version < version;
         if !leader.voters.values().any(is_asked) {
             return;
         }
         let asked = leader.voters.iter().filter(|(_, voter)| is_asked(voter));
         let asked: Vec<NodeId> = asked.map(|(id, _)| *id).collect();
         for voter in self.ready_voters(&asked) {
-            self.on_holders_sent(voter.id, version);
+            self.on_voter_table_sent(voter.id, version);
             let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
                 voter: self.voter_key(voter.id),
                 leader_id: self.local_id(),
                 epoch: self.epoch(),
                 endpoint: Some(self.own_address().clone()),
-                holders: self.announced_holders(),
+                holders: self.announced_voter_table(),
             });
             self.send(now, voter, RequestKind::BeginQuorumEpoch, request, out);
         }
@@ -169,7 +170,7 @@ impl Raft {
         if self.requests.is_backing_off(id) {
             self.look_for_leader(now, out);
         } else if self.requests.is_ready(id) {
-            self.requests.forget_fetches();
+            self.requests.abandon_fetches();
             if let Some(position) = self.snapshot_probe_position() {
                 self.send_fetch(now, leader, position, None, out);
                 return;
@@ -191,7 +192,7 @@ impl Raft {
         let Some(position) = self.log.flushed_position() else {
             return;
         };
-        let mut ready = self.peers_that_may_know();
+        let mut ready = self.leader_discovery_peers();
         ready.retain(|peer| self.requests.is_ready(peer.id));
         if !ready.is_empty() {
             let chosen = self.rng.index(ready.len());
@@ -201,7 +202,7 @@ impl Raft {
 
     /// Returns the peers to ask for the leader: the bootstrap servers and, once those have all
     /// failed, the voters too (KIP-595, quorum discovery). Kafka uses only one of the two lists.
-    fn peers_that_may_know(&self) -> Vec<Peer> {
+    fn leader_discovery_peers(&self) -> Vec<Peer> {
         let is_other = |peer: &&Peer| peer.endpoint != self.config.local_endpoint;
         let servers = self.config.bootstrap.iter().filter(is_other);
         let fresh = servers

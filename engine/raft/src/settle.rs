@@ -1,8 +1,8 @@
 //! The work that follows every input, and role changes.
 //!
 //! `settle` fires expired timers, requests a write of a changed election state, releases the
-//! responses that have become durable, and sends pending requests. Role changes go through `enter`,
-//! which checks them against the transition table.
+//! responses that have become durable, and sends pending requests. Role changes go through
+//! `enter_role`, which checks them against the transition table.
 
 use crate::error_code::ErrorCode;
 use crate::identity::gap::Gap;
@@ -21,12 +21,12 @@ impl Raft {
     pub(crate) fn settle(&mut self, now: Instant, out: &mut Outputs) {
         self.election.release(out);
         if self.gap() != Gap::Settled {
-            self.follow_gap(now, out);
+            self.sync_elections_with_gap(now, out);
         }
         self.requests.expire(now, &mut self.rng);
         self.expire_session(now);
         if self.silence_deadline().is_some_and(|due| due <= now) {
-            self.watch_leader(now);
+            self.poll_failure_detector(now);
         }
         let is_early = matches!(&self.state, State::Follower(state) if state.next_deadline() > now);
         if !is_early && self.state_deadline().is_some_and(|due| due <= now) {
@@ -37,18 +37,18 @@ impl Raft {
         }
         if matches!(self.state, State::Leader(_)) {
             self.maybe_correct_address(now, out);
-            self.maybe_take_step(now, out);
+            self.maybe_advance_reassignment(now, out);
             self.maybe_finish_transfer(now, out);
             self.maybe_assign_history_id(now);
         }
         if let Some(seq) = self.election.write(out) {
-            self.save_time.on_asked(now, seq);
+            self.vote_persist_time.on_asked(now, seq);
         }
         self.maybe_begin_epoch(now, out);
         self.election.release(out);
         self.ask_for_confirmation(now, out);
         self.send_requests(now, out);
-        self.watch_leader(now);
+        self.poll_failure_detector(now);
         if self.discovery.due_at.is_some_and(|due| due <= now) {
             self.discover(now, out);
         }
@@ -89,7 +89,7 @@ impl Raft {
                 self.become_candidate(now, "a voter does not know pre-votes", out);
             }
             State::Prospective(_) => {
-                self.is_cut_off = true;
+                self.is_isolated = true;
                 self.leave_prospective(now, "no majority answered in time", out);
             }
             State::Candidate(_) => self.become_prospective(now, "the election was not won", out),
@@ -125,7 +125,7 @@ impl Raft {
 
     /// Switches to a new role. Discards outstanding requests, updates the election state, reports
     /// the change and rejects parked Fetches.
-    pub(crate) fn enter(
+    pub(crate) fn enter_role(
         &mut self,
         state: State,
         next: ElectionState,
@@ -141,12 +141,12 @@ impl Raft {
             _ => (Vec::new(), None),
         };
         self.has_abandoned_pre_vote &= to.1 == from.1;
-        self.is_cut_off &= to.0 != Role::Leader;
+        self.is_isolated &= to.0 != Role::Leader;
         self.state = state;
         self.leader_endpoint = leader_endpoint;
         self.requests.reset();
         if matches!(self.role(), Role::Leader | Role::Follower | Role::Resigned) {
-            self.gone.clear();
+            self.unreachable_voters.clear();
         }
         self.election.set(next);
         self.push_become(reason, out);
@@ -189,14 +189,14 @@ impl Raft {
 
     /// Marks a voter as unreachable, so that elections do not wait for its response.
     pub(crate) fn on_voter_unreachable(&mut self, id: NodeId) {
-        if self.voters().get(id).is_some() && !self.gone.contains(&id) {
-            self.gone.push(id);
+        if self.voters().get(id).is_some() && !self.unreachable_voters.contains(&id) {
+            self.unreachable_voters.push(id);
         }
     }
 
     /// Marks a voter as reachable again.
     pub(crate) fn on_voter_reachable(&mut self, id: NodeId) {
-        self.gone.retain(|gone| *gone != id);
+        self.unreachable_voters.retain(|gone| *gone != id);
     }
 
     pub(crate) fn election(&self) -> &ElectionState {
@@ -231,7 +231,9 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        leader.known(key).is_some_and(Progress::is_locked)
+        leader
+            .replica_progress(key)
+            .is_some_and(Progress::is_locked)
     }
 
     /// Returns the live replicas that have told this leader that they are not allowed to lead.
@@ -260,9 +262,9 @@ impl Raft {
             && self.shutdown == Shutdown::NotAsked
             && !self.has_storage_failed
             && self.eligibility.may_lead()
-            && !self.is_only_voter_of_the_past()
+            && !self.is_sole_voter_in_stale_set()
             && !self.awaits_existing_quorum()
-            && !self.is_unmarked()
+            && !self.must_store_unadmitted_marker()
             && self.gap_allows_campaign()
     }
 

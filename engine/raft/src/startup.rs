@@ -163,21 +163,21 @@ impl Raft {
             wanted_snapshot: None,
             leader_endpoint: None,
             committed: None,
-            gone: Vec::new(),
+            unreachable_voters: Vec::new(),
             addresses: Addresses::default(),
             discovery: Discovery::default(),
-            current_at: None,
+            caught_up_at: None,
             promotable: None,
             voter_without_pre_vote: None,
-            arriving: Arrival::default(),
-            save_time: SaveTime::default(),
+            receive_rate: Arrival::default(),
+            vote_persist_time: SaveTime::default(),
             lost_elections: 0,
             shutdown: Shutdown::NotAsked,
             has_storage_failed: false,
             eligibility: Eligibility::new(),
             delays: None,
             has_abandoned_pre_vote: false,
-            is_cut_off: false,
+            is_isolated: false,
             identities: None,
             history: History::default(),
             formats: Formats::default(),
@@ -189,9 +189,9 @@ impl Raft {
     }
 
     fn start(&mut self, now: Instant, out: &mut Outputs) {
-        self.election.touch();
+        self.election.mark_dirty();
         self.push_become("started", out);
-        if self.is_only_voter() && self.may_campaign() && !self.listens_first() {
+        if self.is_only_voter() && self.may_campaign() && !self.must_listen_for_quorum() {
             self.become_prospective(now, "this is the only voter", out);
         }
         self.settle(now, out);

@@ -80,7 +80,7 @@ pub(crate) enum Cause {
 impl Cause {
     /// Returns whether the cause is a full disk or a damaged log, from which the leader may
     /// recover.
-    pub(crate) fn is_trouble(self) -> bool {
+    pub(crate) fn is_disk_problem(self) -> bool {
         matches!(self, Self::FullDisk | Self::DamagedLog)
     }
 
@@ -121,13 +121,13 @@ impl Transfer {
 #[derive(Clone, Debug)]
 pub(crate) struct Transfers {
     /// The next time to attempt a leadership transfer because of a disk problem.
-    trouble_deadline: Option<Instant>,
+    disk_problem_deadline: Option<Instant>,
     /// Whether a leadership transfer was already attempted for the current disk problem.
     has_tried_transfer: bool,
     /// The leadership transfer in progress, if any.
     active: Option<Transfer>,
     /// The next time to look for a voter with a higher priority, or `None` if none is configured.
-    review_deadline: Option<Instant>,
+    priority_check_deadline: Option<Instant>,
     /// The lag of the leader's flushes behind the majority.
     flush_lag: FlushLag,
     /// The time from which late flushes count towards a leadership transfer.
@@ -148,7 +148,11 @@ impl Transfers {
     /// Returns the deadlines for a disk problem, the transfer in progress and the priority check.
     pub(crate) fn deadlines(&self) -> [Option<Instant>; 3] {
         let transfer = self.active().map(|transfer| transfer.deadline);
-        [self.trouble_deadline, transfer, self.review_deadline]
+        [
+            self.disk_problem_deadline,
+            transfer,
+            self.priority_check_deadline,
+        ]
     }
 
     /// Reports an append at `offset` to the slow disk detection.
@@ -164,7 +168,7 @@ impl Transfers {
 
 impl Leader {
     /// Returns whether appends are paused for a leadership transfer.
-    pub(crate) fn is_handing_over(&self) -> bool {
+    pub(crate) fn is_transferring_leadership(&self) -> bool {
         self.transfers
             .active()
             .is_some_and(|transfer| transfer.is_caught_up)
@@ -179,7 +183,7 @@ impl Leader {
             && transfer.successor == voter
             && let Some(voter) = self.voters.get(&voter)
             && !voter.is_locked()
-            && (transfer.cause != Cause::Operator || voter.trouble.severity() <= own)
+            && (transfer.cause != Cause::Operator || voter.disk_problems.severity() <= own)
         {
             transfer.on_fetch(end, self.high_watermark);
         }
@@ -201,10 +205,10 @@ impl Raft {
     /// Creates the leadership transfer state of a newly elected leader.
     pub(crate) fn new_transfers(&mut self, now: Instant, has_peers: bool) -> Transfers {
         Transfers {
-            trouble_deadline: self.trouble_deadline(now).filter(|_| has_peers),
+            disk_problem_deadline: self.disk_problem_deadline(now).filter(|_| has_peers),
             has_tried_transfer: false,
             active: None,
-            review_deadline: self.first_review(now),
+            priority_check_deadline: self.first_priority_check(now),
             flush_lag: FlushLag::new(),
             flush_lag_from: now.plus_ms(self.config.hand_over.term_min_ms),
         }
@@ -214,7 +218,7 @@ impl Raft {
     /// aborted.
     #[must_use]
     pub fn is_handing_over(&self) -> bool {
-        matches!(&self.state, State::Leader(leader) if leader.is_handing_over())
+        matches!(&self.state, State::Leader(leader) if leader.is_transferring_leadership())
     }
 
     /// Handles an operator's request to transfer leadership to the first preferred candidate.
@@ -307,7 +311,7 @@ impl Raft {
     ///
     /// A demoted voter temporarily has the lowest leader priority, because its disk was slow or it
     /// failed to take over.
-    fn preference(&self, now: Instant, id: NodeId) -> Option<u32> {
+    fn leader_priority(&self, now: Instant, id: NodeId) -> Option<u32> {
         let is_demoted = self.eligibility.is_demoted(now, id);
         (!is_demoted).then(|| self.config.hand_over.priority(id))
     }
@@ -349,7 +353,7 @@ impl Raft {
     /// Starts a leadership transfer if the leader's disk has stalled while a majority makes
     /// progress, unless slow disk detection is disabled. This runs on a timer, because a stalled
     /// disk reports no flushes and would eventually block appends.
-    pub(crate) fn review_disk(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn transfer_if_disk_stalled(&mut self, now: Instant, out: &mut Outputs) {
         let stall_ms = self.config.fetch_timeout_ms;
         let is_wanted = self.config.hand_over.slow_disk.late_ms > 0;
         let flushed = self.log.flushed();
@@ -379,7 +383,7 @@ impl Raft {
         let is_live = |id: &NodeId| {
             let voter = leader.voters.get(id);
             voter.is_some_and(|voter| {
-                voter.trouble.severity() == Severity::Healthy
+                voter.disk_problems.severity() == Severity::Healthy
                     && !voter.is_locked()
                     && voter.has_fetched_within(now, fetch_timeout_ms)
             })
@@ -387,7 +391,7 @@ impl Raft {
         let successors = self.successors(now, leader).into_iter().map(|key| key.id);
         let best = successors
             .filter(is_live)
-            .find(|id| is_stalled || self.preference(now, *id).is_some());
+            .find(|id| is_stalled || self.leader_priority(now, *id).is_some());
         if let Some(best) = best {
             self.begin_transfer(now, best, Cause::SlowDisk, None, out);
         }
@@ -415,8 +419,8 @@ impl Raft {
         voters.sort_by_key(|progress| {
             let id = progress.key.id;
             let end = core::cmp::Reverse(progress.end);
-            let preference = core::cmp::Reverse(self.preference(now, id));
-            let severity = progress.trouble.severity();
+            let preference = core::cmp::Reverse(self.leader_priority(now, id));
+            let severity = progress.disk_problems.severity();
             let rank = (Some(id) != chosen, progress.is_locked());
             (rank, end, severity, preference, progress.key)
         });
@@ -426,7 +430,7 @@ impl Raft {
     /// Returns the [successors](Self::successors) that fetched recently and are still connected, or
     /// all successors if there are none such. A dead voter at the front of the list would delay the
     /// election.
-    pub(crate) fn present_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
+    pub(crate) fn live_successors(&self, now: Instant, leader: &Leader) -> Vec<ReplicaKey> {
         let recent_ms = self.config.fetch_timeout_ms / 2;
         let mut successors = self.successors(now, leader);
         let is_live = |key: &ReplicaKey| {
@@ -441,7 +445,7 @@ impl Raft {
 
     /// Returns when a newly elected leader first looks for a voter with a higher priority, or
     /// `None` if none is configured.
-    fn first_review(&self, now: Instant) -> Option<Instant> {
+    fn first_priority_check(&self, now: Instant) -> Option<Instant> {
         let hand_over = &self.config.hand_over;
         let own = hand_over.priority(self.local_id());
         // Include nodes that may only become voters later.
@@ -457,23 +461,28 @@ impl Raft {
             self.config.hand_over.term_min_ms,
             self.config.fetch_timeout_ms,
         );
-        let own = self.preference(now, self.local_id());
+        let own = self.leader_priority(now, self.local_id());
         let State::Leader(leader) = &self.state else {
             return;
         };
-        if leader.transfers.review_deadline.is_none_or(|due| due > now) {
+        if leader
+            .transfers
+            .priority_check_deadline
+            .is_none_or(|due| due > now)
+        {
             return;
         }
         let keeps_up = |voter: &&Progress| {
             let recent = |at| now.ms_since(at) < fetch_timeout_ms;
-            let is_healthy = voter.trouble.severity() == Severity::Healthy;
+            let is_healthy = voter.disk_problems.severity() == Severity::Healthy;
             is_healthy
                 && !voter.is_locked()
                 && !self.is_leaving(voter.key)
                 && voter.last_caught_up.is_some_and(recent)
         };
         let candidates = leader.voters.values().filter(keeps_up);
-        let ranked = candidates.map(|voter| (self.preference(now, voter.key.id), voter.key.id));
+        let ranked =
+            candidates.map(|voter| (self.leader_priority(now, voter.key.id), voter.key.id));
         let best = ranked.max_by_key(|(preference, id)| (*preference, core::cmp::Reverse(*id)));
         // Starting a transfer would abort the one in progress, which may be an operator's.
         let is_idle = leader.transfers.active.is_none();
@@ -483,7 +492,7 @@ impl Raft {
             None => fetch_timeout_ms,
         };
         if let State::Leader(leader) = &mut self.state {
-            leader.transfers.review_deadline = Some(now.plus_ms(next_ms.max(1)));
+            leader.transfers.priority_check_deadline = Some(now.plus_ms(next_ms.max(1)));
         }
         if let Some((_, id)) = found {
             self.begin_transfer(now, id, Cause::Priority, None, out);
@@ -510,6 +519,6 @@ impl Raft {
     ) {
         let response = Response::EndQuorumEpoch(self.epoch_response(error));
         let output = Output::Respond { token, response };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 }

@@ -16,14 +16,14 @@ mod failures;
 #[path = "membership/situations.rs"]
 mod situations;
 
-use common::chance::{Chance, Seen, ids, random_step, start_again};
+use common::chance::{Chance, SafetyChecker, ids, random_step, start_again};
 use common::{Cluster, Message, Payload};
 use quorate_raft::*;
 
 const ALL: [NodeId; 6] = [1, 2, 3, 4, 5, 6];
 const STEPS: u32 = 4_000;
 /// The step limit for a fault-free phase. It is enough for several three-step reassignments.
-const CALM_STEPS: u32 = 60_000;
+const FAULT_FREE_STEPS: u32 = 60_000;
 
 fn voter(cluster: &Cluster, id: NodeId) -> Voter {
     let config = &cluster.nodes[&id].config;
@@ -193,15 +193,15 @@ fn start_configured(voters: &[NodeId], seed: u64) -> Cluster {
 }
 
 /// Runs the cluster without injecting faults until `is_done` returns true. Panics with the message
-/// `what` after `CALM_STEPS` steps.
-fn calm_down(
+/// `what` after `FAULT_FREE_STEPS` steps.
+fn run_without_faults(
     cluster: &mut Cluster,
-    seen: &mut Seen,
+    seen: &mut SafetyChecker,
     chance: &mut Chance,
     what: &str,
-    is_done: impl Fn(&Cluster, &Seen) -> bool,
+    is_done: impl Fn(&Cluster, &SafetyChecker) -> bool,
 ) {
-    for step in 0..CALM_STEPS {
+    for step in 0..FAULT_FREE_STEPS {
         if step % 64 == 0 {
             introduce(cluster);
         }
@@ -224,7 +224,7 @@ fn calm_down(
 fn run(seed: u64) -> u32 {
     let mut chance = Chance(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
     let mut cluster = start(seed);
-    let mut seen = Seen::default();
+    let mut seen = SafetyChecker::default();
     let mut changes = 0;
     for step in 0..STEPS {
         if step % 32 == 0 {
@@ -249,19 +249,19 @@ fn run(seed: u64) -> u32 {
     let dead: Vec<NodeId> = ids(&cluster).into_iter().filter(is_dead).collect();
     cluster.dead.clone_from(&dead);
     let before = seen.committed.len();
-    let goes_on = |_: &Cluster, seen: &Seen| seen.committed.len() > before + 20;
-    calm_down(&mut cluster, &mut seen, &mut chance, "no progress", goes_on);
+    let goes_on = |_: &Cluster, seen: &SafetyChecker| seen.committed.len() > before + 20;
+    run_without_faults(&mut cluster, &mut seen, &mut chance, "no progress", goes_on);
     cluster.dead.clear();
     for id in dead {
         start_again(&mut cluster, id);
     }
-    let is_settled = |cluster: &Cluster, _: &Seen| {
+    let is_settled = |cluster: &Cluster, _: &SafetyChecker| {
         leader(cluster).is_some_and(|id| {
             let record = cluster.raft(id).voters_record();
             record.is_some_and(|record| record.reassignment.is_none())
         })
     };
-    calm_down(
+    run_without_faults(
         &mut cluster,
         &mut seen,
         &mut chance,
@@ -289,7 +289,7 @@ fn voters_change_under_faults_and_nothing_committed_is_lost() {
 fn three_voters_are_replaced_by_three_others_one_at_a_time() {
     let mut cluster = start(7);
     let mut chance = Chance(7);
-    let mut seen = Seen::default();
+    let mut seen = SafetyChecker::default();
     introduce(&mut cluster);
     let first = leader(&cluster).expect("a leader");
     let target: Vec<ReplicaKey> = [4, 5, 6].map(|id| voter(&cluster, id).key).to_vec();
@@ -297,7 +297,7 @@ fn three_voters_are_replaced_by_three_others_one_at_a_time() {
         raft.reassign_voters(now, &target, out)
     });
     assert!(matches!(written, Some(Ok(_))), "{written:?}");
-    calm_down(
+    run_without_faults(
         &mut cluster,
         &mut seen,
         &mut chance,

@@ -97,7 +97,7 @@ impl ClientService {
 
     /// Sets the memory budget for responses that carry records. The default is unlimited.
     pub fn set_room(&mut self, room: AnswerRoom) {
-        self.waiting.readers.room = room;
+        self.waiting.readers.response_budget = room;
     }
 
     /// Re-evaluates the leader's lease and an observer's lag. Call this before responding to reads.
@@ -111,7 +111,7 @@ impl ClientService {
     pub fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let mut none = Vec::new();
         let (cx, waiting) = &mut self.parts(now, replica, &mut none);
-        waiting.access.follow_import(cx);
+        waiting.access.advance_import(cx);
         self.broker.follow_access(now, replica);
     }
 
@@ -169,7 +169,7 @@ impl ClientService {
     }
 
     /// Returns the earliest deadline among pending Produce and Fetch requests.
-    pub(crate) fn deadline_of_records(&self) -> Option<Instant> {
+    pub(crate) fn produce_fetch_deadline(&self) -> Option<Instant> {
         Instant::earliest([
             self.waiting.appends.deadline(),
             self.waiting.readers.deadline(),
@@ -208,7 +208,7 @@ impl ClientService {
         mut request: ApiRequest,
         responses: &mut Vec<Answer>,
     ) {
-        self.take_request(now, replica, lane, origin, &mut request, responses);
+        self.handle_request(now, replica, lane, origin, &mut request, responses);
     }
 
     pub(crate) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
@@ -217,7 +217,7 @@ impl ClientService {
 
     /// Handles a request by reference. Produce and Fetch requests are moved out of `request` only
     /// if they have to be queued.
-    pub(crate) fn take_request(
+    pub(crate) fn handle_request(
         &mut self,
         now: Now,
         replica: &mut Replica,
@@ -228,27 +228,29 @@ impl ClientService {
     ) {
         let requester = Requester { lane, origin };
         if let ApiRequest::InitProducerId(request) = &request {
-            let response = self.producer_ids.hand_out(replica, request);
+            let response = self.producer_ids.issue_id(replica, request);
             return responses.push(requester.answer(response.into()));
         }
         let (cx, waiting) = &mut self.parts(now, replica, responses);
         match request {
-            ApiRequest::Produce(request) => waiting.appends.take(cx, requester, request),
-            _ if cx.is_outdated(requester) => cx.hang_up(requester),
+            ApiRequest::Produce(request) => waiting.appends.handle_produce(cx, requester, request),
+            _ if cx.is_outdated(requester) => cx.close_connection(requester),
             request if confirmations::is_needed(cx, request) => {
-                waiting.confirmations.take(cx, requester, request.take());
+                waiting
+                    .confirmations
+                    .start_confirmation(cx, requester, request.take());
                 // A sole voter confirms its leadership immediately.
                 serve_confirmed(cx, waiting);
             }
             ApiRequest::Fetch(request) => waiting.readers.fetch(cx, requester, request),
             ApiRequest::Metadata(request) => {
-                waiting.admins.note(cx, requester);
+                waiting.admins.track_connection(cx, requester);
                 let response = cx.broker.metadata(now, cx.replica, origin, request);
                 let topic = &self.broker.identity.topic_name;
                 self.unknown_topics.report(now.instant, topic, &response);
                 responses.push(requester.answer(response.into()));
             }
-            request if waiting.forwards.wants(cx, requester, request) => {
+            request if waiting.forwards.should_forward(cx, requester, request) => {
                 waiting.forwards.take(cx, requester, request.take())
             }
             request => serve(cx, waiting, requester, request.take()),
@@ -291,9 +293,12 @@ impl ClientService {
             return waiting.appends.on_read(cx, records.unwrap_or_default());
         }
         if waiting.key_reads.awaits(id) {
-            return waiting
-                .key_reads
-                .on_read(cx, &mut waiting.readers.room, id, records);
+            return waiting.key_reads.on_read(
+                cx,
+                &mut waiting.readers.response_budget,
+                id,
+                records,
+            );
         }
         waiting.readers.on_read(cx, id, records);
     }
@@ -366,7 +371,9 @@ impl ClientService {
             waiting.appends.on_commit(cx, high_watermark);
         }
         serve_confirmed(cx, waiting);
-        waiting.key_reads.on_tick(cx, &mut waiting.readers.room);
+        waiting
+            .key_reads
+            .on_tick(cx, &mut waiting.readers.response_budget);
         waiting.readers.on_tick(cx);
         waiting.appends.on_tick(cx);
         waiting.groups.on_tick(cx);
@@ -395,9 +402,12 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
             return waiting.searches.list_offsets(cx, requester, &request);
         }
         ApiRequest::GetKey(request) => {
-            return waiting
-                .key_reads
-                .get(cx, &mut waiting.readers.room, requester, &request);
+            return waiting.key_reads.get(
+                cx,
+                &mut waiting.readers.response_budget,
+                requester,
+                &request,
+            );
         }
         ApiRequest::JoinGroup(_)
         | ApiRequest::SyncGroup(_)
@@ -411,13 +421,13 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::DeleteGroups(_) => return waiting.groups.serve(cx, requester, request),
         ApiRequest::AddRaftVoter(one) => return changes.add_voter(cx, requester, &one),
         ApiRequest::RemoveRaftVoter(one) => return changes.remove_voter(cx, requester, &one),
-        ApiRequest::UpdateFeatures(one) if access_changes::is_switch(&one) => {
+        ApiRequest::UpdateFeatures(one) if access_changes::is_import_request(&one) => {
             return waiting.access.switch(cx, requester, one);
         }
         ApiRequest::CreateAcls(_)
         | ApiRequest::DeleteAcls(_)
         | ApiRequest::AlterUserScramCredentials(_) => {
-            return waiting.access.take(cx, requester, request);
+            return waiting.access.handle_request(cx, requester, request);
         }
         ApiRequest::UpdateFeatures(one) => return changes.update_features(cx, requester, &one),
         ApiRequest::AlterPartitionReassignments(one) => {
@@ -427,7 +437,7 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
             return changes.alter_configs(cx, requester, &one);
         }
         ApiRequest::ApiVersions(one) => {
-            waiting.admins.note(cx, requester);
+            waiting.admins.track_connection(cx, requester);
             broker.api_versions(replica, requester, &one).into()
         }
         ApiRequest::FindCoordinator(one) => broker.find_coordinator(replica, origin, one).into(),
@@ -455,7 +465,7 @@ fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request:
         | ApiRequest::ElectLeaders(_) => broker.refuse_unsupported(requester, request),
         // On a node with a state machine, these requests never get here.
         ApiRequest::Propose(_) | ApiRequest::AskState(_) | ApiRequest::FetchState(_) => requester
-            .refusal(
+            .error_response(
                 &request,
                 ErrorCode::INVALID_REQUEST,
                 "the node has no state machine",

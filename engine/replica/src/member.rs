@@ -32,7 +32,7 @@ use std::io;
 /// How long a stopping leader waits for its pending appends to be committed.
 const DRAIN_MS: u64 = 500;
 /// How long a stopping leader waits for another voter to take over.
-const SUCCESSOR_MS: u64 = 5_000;
+const SUCCESSOR_WAIT_MS: u64 = 5_000;
 /// Time allowed for sending the last responses during shutdown.
 const LINGER_MS: u64 = 50;
 /// Time allowed for a failed member to notify the other voters that it resigns.
@@ -65,12 +65,12 @@ pub struct Member {
     pub service: ClientService,
     stage: Stage,
     /// The deadline for the current shutdown stage.
-    stage_ends: Option<Instant>,
+    stage_deadline: Option<Instant>,
     /// The latest version of the voter identity table (which process holds each voter id) that the
     /// driver was asked to store.
-    holders_version: u64,
+    voter_table_version: u64,
     /// When to retry storing the voter identity table after the disk was full.
-    store_holders_at: Option<Instant>,
+    identity_retry_at: Option<Instant>,
     /// Client responses that the service has produced and the driver has not started to collect.
     responses: Vec<Answer>,
     leaving: VecDeque<Answer>,
@@ -96,12 +96,12 @@ impl Member {
     #[must_use]
     pub fn new(replica: Replica, service: ClientService) -> Self {
         Self {
-            holders_version: replica.raft().stored_holders_version(),
+            voter_table_version: replica.raft().stored_holders_version(),
             replica,
             service,
             stage: Stage::Running,
-            stage_ends: None,
-            store_holders_at: None,
+            stage_deadline: None,
+            identity_retry_at: None,
 
             responses: Vec::new(),
             leaving: VecDeque::new(),
@@ -124,8 +124,8 @@ impl Member {
         Instant::earliest([
             self.replica.next_deadline(),
             self.service.next_deadline(),
-            self.store_holders_at,
-            self.stage_ends,
+            self.identity_retry_at,
+            self.stage_deadline,
         ])
     }
 
@@ -217,15 +217,16 @@ impl Member {
     /// Handles a client request by reference, so that the caller can reuse its buffers.
     #[doc(hidden)]
     pub fn serve_client(&mut self, now: Now, lane: Lane, origin: Origin, request: &mut ApiRequest) {
-        self.replica.is_routine &= matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
-        if !self.replica.is_routine {
+        self.replica.is_replication_only &=
+            matches!(request, ApiRequest::Produce(_) | ApiRequest::Fetch(_));
+        if !self.replica.is_replication_only {
             self.service.follow_access(now, &mut self.replica);
         }
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
         let (replica, responses) = (&mut self.replica, &mut self.responses);
         self.service
-            .take_request(now, replica, lane, origin, request, responses);
+            .handle_request(now, replica, lane, origin, request, responses);
     }
 
     /// Handles the result of a batch validation, hashing or filter job.
@@ -280,8 +281,8 @@ impl Member {
         if self.is_stored(now, result)? {
             self.replica.on_holders_stored(version);
         } else {
-            self.holders_version = version - 1;
-            self.store_holders_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
+            self.voter_table_version = version - 1;
+            self.identity_retry_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
         }
         Ok(())
     }
@@ -374,7 +375,7 @@ impl Member {
         if let Some(check) = replica.next_key_hashing() {
             self.tasks.push_back(Work::Check(check));
         }
-        self.store_holders(now);
+        self.store_voter_identities(now);
         self.is_iteration_over = self.stage != Stage::Running;
     }
 
@@ -404,24 +405,24 @@ impl Member {
     }
 
     /// Asks the driver to store the voter identity table if it has changed.
-    fn store_holders(&mut self, now: Now) {
+    fn store_voter_identities(&mut self, now: Now) {
         let raft = self.replica.raft();
         let version = raft.holders_version();
-        let is_due = self.store_holders_at.is_none_or(|at| at <= now.instant);
-        if version > self.holders_version
+        let is_due = self.identity_retry_at.is_none_or(|at| at <= now.instant);
+        if version > self.voter_table_version
             && is_due
             && let Some(own) = raft.introduction()
         {
             let own = own.replica.directory_id;
             let task = Work::StoreHolders(version, own, raft.holders());
             self.tasks.push_back(task);
-            self.holders_version = version;
-            self.store_holders_at = None;
+            self.voter_table_version = version;
+            self.identity_retry_at = None;
         }
     }
 
     fn enter(&mut self, stage: Stage, ends: Option<Instant>) {
-        (self.stage, self.stage_ends) = (stage, ends);
+        (self.stage, self.stage_deadline) = (stage, ends);
     }
 
     fn linger(&mut self, now: Now) {
@@ -429,10 +430,10 @@ impl Member {
     }
 
     fn advance_stage(&mut self, now: Now) {
-        let is_late = self.stage_ends.is_some_and(|at| at <= now.instant);
+        let is_late = self.stage_deadline.is_some_and(|at| at <= now.instant);
         match self.stage {
             Stage::Draining if is_late || !self.service.has_uncommitted() => {
-                self.enter(Stage::Leaving, Some(now.instant.plus_ms(SUCCESSOR_MS)));
+                self.enter(Stage::Leaving, Some(now.instant.plus_ms(SUCCESSOR_WAIT_MS)));
                 self.replica.shutdown(now);
             }
             Stage::Leaving if is_late => {

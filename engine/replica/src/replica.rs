@@ -147,10 +147,10 @@ pub struct Replica {
     first_conditions: Option<ConditionSettings>,
     /// Records that a read just found to be damaged. They are reported to the Raft core at the end
     /// of the iteration.
-    unreadable: Option<OffsetRange>,
+    damaged_records: Option<OffsetRange>,
     /// Whether only replication traffic has occurred since the last full iteration, so that the
     /// fast path may be used.
-    pub(crate) is_routine: bool,
+    pub(crate) is_replication_only: bool,
     /// The end offset of the last control batch. Iterations are full until it is committed, because
     /// many components wait for that.
     control_end: Offset,
@@ -205,8 +205,8 @@ impl Replica {
             times: times::Times::default(),
             commit_ages: commit_ages::CommitAges::default(),
             first_conditions: options.first_conditions,
-            unreadable: None,
-            is_routine: false,
+            damaged_records: None,
+            is_replication_only: false,
             control_end: Offset(0),
             access_versions: Vec::new(),
         };
@@ -253,7 +253,7 @@ impl Replica {
     }
 
     /// Returns an empty vector for a response's records, reusing an allocation if possible.
-    pub(crate) fn spare_records(&mut self) -> Vec<Bytes> {
+    pub(crate) fn recycled_record_buffer(&mut self) -> Vec<Bytes> {
         self.tail.take_spare()
     }
 
@@ -273,7 +273,7 @@ impl Replica {
     /// and flushes.
     #[doc(hidden)]
     pub fn needs_full_turn(&mut self) {
-        self.is_routine = false;
+        self.is_replication_only = false;
     }
 
     pub(crate) fn background_deadline(&self) -> Option<Instant> {
@@ -326,7 +326,7 @@ impl Replica {
     /// Drops a pending peer request whose connection has closed.
     pub fn forget_request(&mut self, token: RequestToken) {
         self.raft.forget_request(token);
-        self.reads.forget(token);
+        self.reads.cancel_reads(token);
         self.catch_up.retain(|(id, _)| self.reads.is_pending(*id));
     }
 
@@ -343,7 +343,7 @@ impl Replica {
         response: &Response,
         records: &Bytes,
     ) {
-        self.is_routine &= matches!(response, Response::Fetch(fetch)
+        self.is_replication_only &= matches!(response, Response::Fetch(fetch)
             if fetch.error.is_none()
                 && fetch.snapshot.is_none()
                 && fetch.cleanup == self.raft.leader_cleanup());
@@ -430,7 +430,7 @@ impl Replica {
 
     /// Handles an event from the log writer.
     pub fn on_log_event(&mut self, now: Now, event: &LogEvent) {
-        self.is_routine &= matches!(event, LogEvent::Flushed(_));
+        self.is_replication_only &= matches!(event, LogEvent::Flushed(_));
         let (generation, end_offset) = match event {
             LogEvent::Flushed(flushed) => (flushed.generation, flushed.end_offset),
             LogEvent::Truncated {
@@ -442,11 +442,11 @@ impl Replica {
                 return self.on_trimmed(now, *start);
             }
             LogEvent::Replaced { generation, at } => {
-                self.snapshots.forget_trim();
+                self.snapshots.abandon_trim();
                 (*generation, at.offset)
             }
-            LogEvent::DiskFull => return self.on_disk_room(now, false),
-            LogEvent::DiskHasRoom => return self.on_disk_room(now, true),
+            LogEvent::DiskFull => return self.on_disk_space(now, false),
+            LogEvent::DiskHasRoom => return self.on_disk_space(now, true),
             LogEvent::Closed => return,
         };
         // The index mirrors the writer's files, so it needs every event. The core and the tail run
@@ -480,7 +480,7 @@ impl Replica {
 
     /// Ends a loop iteration by responding to parked fetches and advancing background work.
     pub fn finish_turn(&mut self, now: Now) {
-        if let Some(range) = self.unreadable.take() {
+        if let Some(range) = self.damaged_records.take() {
             self.note_damage(now, range);
             self.raft
                 .on_log_damaged(now.instant, range, &mut self.outputs);
@@ -488,8 +488,8 @@ impl Replica {
         }
         self.finish_bootstrap(now);
         self.respond_to_parked(now);
-        self.follow_log(now);
-        self.follow_keys(now);
+        self.advance_replay(now);
+        self.advance_key_index(now);
         self.tick_commit_ages(now.instant);
         self.tick_cleanup(now);
         match self.raft.gap() {
@@ -500,7 +500,7 @@ impl Replica {
         self.remove_abandoned_download();
         let has_joined = self.raft.role() == Role::Leader
             || self.raft.following().is_some_and(|own| own.has_fetched);
-        self.is_routine = has_joined
+        self.is_replication_only = has_joined
             && self.raft.high_watermark() >= Some(self.control_end.min(self.raft.log_end_offset()));
     }
 
@@ -510,8 +510,8 @@ impl Replica {
             self.respond_to_parked(now);
         }
         if self.derived.keys.index.is_some() {
-            self.follow_keys(now);
-            self.is_routine &= self.current_keys().is_some();
+            self.advance_key_index(now);
+            self.is_replication_only &= self.current_keys().is_some();
         }
     }
 
@@ -558,12 +558,12 @@ impl Replica {
     }
 
     fn note_read(&mut self, read: PendingRead) -> ReadId {
-        self.is_routine = false;
+        self.is_replication_only = false;
         self.reads.begin(self.raft.generation(), read)
     }
 
     /// Advances the rebuild of the derived state by one step, starting a disk read if needed.
-    fn follow_log(&mut self, now: Now) {
+    fn advance_replay(&mut self, now: Now) {
         let (start, end) = (self.raft.log_start_offset(), self.raft.log_end_offset());
         if let Some(next) = self.derived.replay.step(now, &self.tail, start, end)
             && self.may_read_disk()
@@ -577,14 +577,14 @@ impl Replica {
     fn append(&mut self, now: Now, batch: StampedBatch) {
         let header = BatchHeader::parse(&batch.bytes).expect("the log takes whole batches only");
         if header.is_control() {
-            (self.is_routine, self.control_end) = (false, batch.end_offset);
+            (self.is_replication_only, self.control_end) = (false, batch.end_offset);
         }
         if batch.base_offset == Offset(0) {
             self.raft.know_first_batch(header.epoch, header.crc);
         }
         self.derived.on_append(now, &header, &batch.bytes);
         if header.is_control() {
-            self.note_access(&batch);
+            self.queue_access_tables(&batch);
         }
         self.tail.push(batch.clone());
         self.emit(Work::Log(LogCommand::Append(batch)));

@@ -15,7 +15,7 @@ const IOPRIO_CLASS_SHIFT: u32 = 13;
 const IOPRIO_BEST_EFFORT: libc::c_long = 2 << IOPRIO_CLASS_SHIFT | 6;
 
 /// The processors that [`reserve_cpus`] has left for all other threads.
-static OTHERS: OnceLock<CpuSet> = OnceLock::new();
+static UNRESERVED_CPUS: OnceLock<CpuSet> = OnceLock::new();
 
 thread_local! {
     /// The processors that this thread could use before it was pinned.
@@ -47,7 +47,7 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
     if cpus.is_empty() || others.count() == 0 {
         return Ok(());
     }
-    let _ = OTHERS.set(others);
+    let _ = UNRESERVED_CPUS.set(others);
     for task in std::fs::read_dir("/proc/self/task")? {
         let id = task?.file_name().to_str().and_then(|id| id.parse().ok());
         match sched_setaffinity(id.and_then(Pid::from_raw), &others) {
@@ -62,7 +62,7 @@ pub fn reserve_cpus(cpus: &[usize]) -> io::Result<()> {
 /// Moves all threads except `loops` off `cpus` again, after their affinity was reset from outside.
 /// No thread gains a CPU. Does nothing unless the process has called [`reserve_cpus`].
 pub fn renew_reservation(cpus: &[usize], loops: &[Pid]) {
-    if OTHERS.get().is_none() {
+    if UNRESERVED_CPUS.get().is_none() {
         return;
     }
     let tasks = std::fs::read_dir("/proc/self/task").into_iter().flatten();
@@ -99,7 +99,7 @@ pub(crate) fn worker_cpus() -> Option<libc::cpu_set_t> {
 /// spawned by a pinned loop would otherwise share that CPU.
 pub fn unpinning() -> impl FnOnce() + Send {
     let before = BEFORE_PINNING.get();
-    let cpus = before.map(|before| OTHERS.get().copied().unwrap_or(before));
+    let cpus = before.map(|before| UNRESERVED_CPUS.get().copied().unwrap_or(before));
     move || {
         if let Some(cpus) = cpus {
             let _ = sched_setaffinity(None, &cpus);
@@ -120,7 +120,7 @@ fn io_priority() -> libc::c_long {
 
 /// Gives the calling thread an explicit I/O class unless it has one, and returns whether it now
 /// does. Otherwise `SCHED_IDLE` implies the idle I/O class, whose reads can wait for 10 s.
-fn fix_io_class() -> bool {
+fn ensure_io_class() -> bool {
     // SAFETY: takes no pointer.
     let set = || unsafe {
         libc::syscall(
@@ -137,7 +137,7 @@ fn fix_io_class() -> bool {
 /// cannot undo this. If the kernel refuses, [`give_way_to_loops`] applies.
 pub fn run_only_when_idle() {
     give_way_to_loops();
-    if !fix_io_class() {
+    if !ensure_io_class() {
         return;
     }
     let priority: libc::c_int = 0;

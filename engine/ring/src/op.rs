@@ -165,7 +165,7 @@ impl Op {
 
     /// Converts a quiet send into an ordinary one if the socket buffer was full. Returns whether it
     /// must be resubmitted.
-    pub(crate) fn waits_for_room(&mut self, result: i32) -> bool {
+    pub(crate) fn retry_if_buffer_full(&mut self, result: i32) -> bool {
         match self {
             Op::Send { quiet, .. } => result == -libc::EAGAIN && std::mem::take(quiet),
             _ => false,

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 /// Snapshot bytes allowed per appended byte. Compaction passes over the state once and the log
 /// twice, and must outpace the log's growth.
-const TIMES_APPENDED: u64 = 6;
+const BYTES_PER_APPENDED_BYTE: u64 = 6;
 
 /// A shared counter of the bytes appended since the node started.
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ impl SnapshotPace {
             seen: appended.get(),
             appended,
             begun: Instant::now(),
-            pacer: Pacer::new(Pacer::BYTES_PER_S, TIMES_APPENDED),
+            pacer: Pacer::new(Pacer::BYTES_PER_S, BYTES_PER_APPENDED_BYTE),
         }
     }
 

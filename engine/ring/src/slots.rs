@@ -42,10 +42,10 @@ pub(crate) struct Slot {
     /// Whether the operation is part of a linked chain on io_uring.
     pub(crate) is_chained: bool,
     /// The ring iteration in which the operation was submitted.
-    pub(crate) turn: u64,
+    pub(crate) iteration: u64,
 }
 
-struct Place {
+struct SlabEntry {
     generation: u32,
     slot: Option<Slot>,
 }
@@ -53,7 +53,7 @@ struct Place {
 /// The slab of a ring's operations. It grows on demand and never shrinks.
 #[derive(Default)]
 pub(crate) struct Slots {
-    places: Vec<Place>,
+    places: Vec<SlabEntry>,
     free: Vec<u32>,
 }
 
@@ -65,18 +65,18 @@ impl Slots {
             user,
             submitted: false,
             is_chained: false,
-            turn: 0,
+            iteration: 0,
         })
     }
 
     #[inline(always)]
-    pub(crate) fn insert_submitted(&mut self, op: Op, user: u64, turn: u64) -> Key {
+    pub(crate) fn insert_submitted(&mut self, op: Op, user: u64, iteration: u64) -> Key {
         self.place(Slot {
             op,
             user,
             submitted: true,
             is_chained: false,
-            turn,
+            iteration,
         })
     }
 
@@ -94,7 +94,7 @@ impl Slots {
 
     #[cold]
     fn grow(&mut self) -> u32 {
-        self.places.push(Place {
+        self.places.push(SlabEntry {
             generation: 0,
             slot: None,
         });
@@ -124,7 +124,7 @@ impl Slots {
 
     /// Returns the keys of all operations that satisfy `matches`.
     pub(crate) fn find(&self, matches: impl Fn(&Slot) -> bool) -> Vec<Key> {
-        let key = |(index, place): (usize, &Place)| {
+        let key = |(index, place): (usize, &SlabEntry)| {
             let found = place.slot.as_ref().is_some_and(&matches);
             found.then_some(Key {
                 index: index as u32,

@@ -14,7 +14,7 @@ use crate::completion::{Completion, CompletionKind, Counters, Wait};
 use crate::op::Op;
 use crate::slots::{Pending, Slots};
 use crate::waker::{WakeState, Waker};
-use disk::{Disk, Step};
+use disk::{Disk, DiskOp};
 use sockets::Sockets;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub(crate) struct Threads {
     /// Completions of cancelled operations, returned by the next iteration.
     ready: Vec<Completion>,
     /// Disk operations batched for the pool, to avoid locking its queue for each one.
-    steps: Vec<Step>,
+    disk_ops: Vec<DiskOp>,
     sockets: Sockets,
     disk: Disk,
     wake: Arc<WakeState>,
@@ -53,7 +53,7 @@ impl Threads {
             backlog: VecDeque::new(),
             open_chain: false,
             ready: Vec::new(),
-            steps: Vec::new(),
+            disk_ops: Vec::new(),
             sockets: Sockets::new(&wake)?,
             disk: Disk::new(wake.waker()),
             wake,
@@ -74,7 +74,7 @@ impl Threads {
         for key in self.slots.find(cancels) {
             let slot = self.slots.remove(key);
             if slot.submitted {
-                self.sockets.forget(key, &slot.op);
+                self.sockets.remove_waiting_op(key, &slot.op);
             } else {
                 self.backlog.retain(|pending| pending.key != key);
             }
@@ -85,7 +85,7 @@ impl Threads {
 
     /// See [`Ring::reserve_disk_thread`](crate::Ring::reserve_disk_thread).
     pub(crate) fn reserve_disk_thread(&mut self) -> io::Result<()> {
-        self.disk.reserve()
+        self.disk.spawn_first_worker()
     }
 
     pub(crate) fn waker(&self) -> Waker {
@@ -102,9 +102,9 @@ impl Threads {
         let before = out.len();
         out.append(&mut self.ready);
         self.sockets.resume_accepts(&mut self.slots, out);
-        let quiet = self.begin_pushed(out);
+        let quiet = self.start_queued_ops(out);
         self.disk.collect(out);
-        let idle = out.len() == before + quiet && !self.sockets.has_more();
+        let idle = out.len() == before + quiet && !self.sockets.needs_retry();
         match wait {
             Wait::Until { timeout } if idle => self.sleep(timeout)?,
             Wait::Spin { for_, timeout } if idle => self.spin_then_sleep(for_, timeout)?,
@@ -118,7 +118,7 @@ impl Threads {
 
     /// Tries socket operations, and hands disk operations to the pool, whole chains together.
     /// Returns the number of quiet sends that have ended.
-    fn begin_pushed(&mut self, out: &mut Vec<Completion>) -> usize {
+    fn start_queued_ops(&mut self, out: &mut Vec<Completion>) -> usize {
         let mut quiet = 0;
         self.counters.submissions += self.backlog.len() as u64;
         while let Some(Pending { key, link }) = self.backlog.pop_front() {
@@ -136,10 +136,10 @@ impl Threads {
             } else {
                 let slot = self.slots.remove(key);
                 let (op, user) = (slot.op, slot.user);
-                self.steps.push(Step { op, user, link });
+                self.disk_ops.push(DiskOp { op, user, link });
             }
         }
-        self.disk.submit(&mut self.steps, out);
+        self.disk.submit(&mut self.disk_ops, out);
         quiet
     }
 

@@ -28,7 +28,7 @@ use crate::completion::{Completion, Counters};
 use crate::op::Op;
 use crate::setup::{self, Facility, RingConfig, RingError};
 use crate::slots::{Key, Pending, Slots};
-use crate::threads::disk::{Disk, Step};
+use crate::threads::disk::{Disk, DiskOp};
 use crate::waker::{WakeState, Waker};
 use entry::Entry;
 use io_uring::IoUring;
@@ -58,7 +58,7 @@ pub(crate) struct Uring {
     /// The thread pool for disk operations, if they bypass io_uring.
     offload: Option<Offload>,
     /// A started pool that has not been needed yet, and so costs an iteration nothing.
-    standby: Option<Disk>,
+    standby_pool: Option<Disk>,
     /// See [`Ring::rerouted`](crate::Ring::rerouted).
     pub(crate) rerouted: u64,
     /// Whether the ring is being dropped, and has cancelled its operations itself.
@@ -71,13 +71,13 @@ pub(crate) struct Uring {
     /// Completions produced outside io_uring, returned by the next iteration.
     ready: Vec<Completion>,
     /// Completed quiet sends, held until something else ends the wait.
-    quiet: Vec<Completion>,
+    quiet_completions: Vec<Completion>,
     /// Sends whose success the kernel does not report, and their lengths.
-    silent: Vec<(Key, i32)>,
+    unreported_sends: Vec<(Key, i32)>,
     /// Number of small writes in the submission queue.
     short_writes: u32,
     /// Number of sends in the submission queue whose completion must wake the loop.
-    loud_sends: usize,
+    waking_sends: usize,
     wake: Arc<WakeState>,
     wake_armed: bool,
     /// Armed timers and their expiry times in monotonic nanoseconds.
@@ -86,7 +86,7 @@ pub(crate) struct Uring {
     #[allow(clippy::vec_box)] // the kernel has their addresses
     spare_timers: Vec<Box<io_uring::types::Timespec>>,
     /// Number of completed iterations.
-    turns: u64,
+    iterations: u64,
     /// Number of operations that have entered the submission queue and not completed.
     in_flight: usize,
     /// Number of disk operations in flight, at most `bounded_max`.
@@ -113,7 +113,7 @@ impl Uring {
             offload: config
                 .disk_threads
                 .then(|| Offload::new(Disk::new(wake.waker()), true)),
-            standby: None,
+            standby_pool: None,
             rerouted: 0,
             is_closing: false,
             registered: Registered::default(),
@@ -124,15 +124,15 @@ impl Uring {
             open_chain: 0,
             urgent: VecDeque::new(),
             ready: Vec::new(),
-            quiet: Vec::new(),
-            silent: Vec::new(),
+            quiet_completions: Vec::new(),
+            unreported_sends: Vec::new(),
             short_writes: 0,
-            loud_sends: 0,
+            waking_sends: 0,
             wake,
             wake_armed: false,
             timers: Vec::new(),
             spare_timers: Vec::new(),
-            turns: 0,
+            iterations: 0,
             in_flight: 0,
             bounded_in_flight: 0,
             bounded_max,
@@ -203,17 +203,17 @@ impl Uring {
     pub(crate) fn push(&mut self, mut op: Op, user: u64, link: bool) {
         if let Some(offload) = &mut self.offload
             && op.is_disk_io()
-            && offload.takes_next(link)
+            && offload.should_offload_next(link)
         {
-            offload.steps.push(Step { op, user, link });
+            offload.steps.push(DiskOp { op, user, link });
             return;
         }
         let may_begin = !link
             && self.backlog.is_empty()
             && (!op.is_disk_io() || self.bounded_in_flight < self.bounded_max);
-        if may_begin && self.submission_room() > 0 {
+        if may_begin && self.free_submission_slots() > 0 {
             let entry = Entry::of(&mut op, &self.registered, self.writes_in_workers);
-            let key = self.slots.insert_submitted(op, user, self.turns);
+            let key = self.slots.insert_submitted(op, user, self.iterations);
             return self.submit_entry(key, entry, false);
         }
         self.defer(op, user, link);

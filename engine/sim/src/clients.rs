@@ -41,7 +41,7 @@ use quorate_storage::BATCHES_KEPT;
 /// The request timeout of a producer.
 const REQUEST_TIMEOUT: Nanos = 800 * MS;
 /// The minimum and maximum backoff after a failed request.
-const RETRY: (Nanos, Nanos) = (5 * MS, 100 * MS);
+const RETRY_BACKOFF: (Nanos, Nanos) = (5 * MS, 100 * MS);
 /// The interval between checks for timed-out client requests.
 const SWEEP_INTERVAL: Nanos = 100 * MS;
 
@@ -49,12 +49,12 @@ impl World {
     pub(crate) fn begin_workload(&mut self) {
         for client in 0..self.scenario.clients {
             let wakes_at = self.rng.between(MS, 500 * MS);
-            let pace = Pace::new(self.pace_of_all(), wakes_at);
+            let pace = Pace::new(self.mean_batch_interval(), wakes_at);
             let target = self.rng.index(self.scenario.nodes());
             self.clients.push(Client {
                 target,
-                waits_for: None,
-                asked_at: 0,
+                in_flight: None,
+                sent_at: 0,
                 pace,
                 is_done: false,
             });
@@ -68,7 +68,7 @@ impl World {
     /// Returns the mean interval between one producer's batches that yields the scenario's total
     /// commit rate. An idempotent producer counts as several, because it sends up to
     /// [`BATCHES_KEPT`] batches at once.
-    pub(crate) fn pace_of_all(&self) -> Nanos {
+    pub(crate) fn mean_batch_interval(&self) -> Nanos {
         let at_once = BATCHES_KEPT.div_ceil(2);
         let producers = self.scenario.clients + at_once * self.scenario.idempotent_clients;
         S * producers as u64 / self.scenario.commits_per_s
@@ -87,7 +87,9 @@ impl World {
         }
         let incarnation = Some(self.nodes[leader].incarnation);
         for _ in 0..rng.between(20, 60) {
-            let produced = self.batches.next_large(self.nobody(), self.wall_ms());
+            let produced = self
+                .batches
+                .next_large(self.placeholder_client(), self.wall_ms());
             self.on_sent(&produced);
             let (node, input) = (leader, Input::Produce(produced));
             let at = self.now + rng.below(MOMENT);
@@ -107,13 +109,13 @@ impl World {
         if self.program.is_some() {
             return self.propose(node);
         }
-        let produced = self.batches.next(self.nobody(), self.wall_ms());
+        let produced = self.batches.next(self.placeholder_client(), self.wall_ms());
         self.on_sent(&produced);
         self.deliver(node, Input::Produce(produced));
     }
 
     /// Returns a placeholder client index for requests whose responses no producer waits for.
-    pub(crate) fn nobody(&self) -> usize {
+    pub(crate) fn placeholder_client(&self) -> usize {
         self.clients.len() + self.idempotent.len()
     }
 
@@ -142,12 +144,12 @@ impl World {
         for client in 0..self.clients.len() {
             let Client {
                 target,
-                waits_for,
-                asked_at,
+                in_flight,
+                sent_at,
                 ..
             } = self.clients[client];
-            if let Some(op) = waits_for
-                && self.now >= asked_at + REQUEST_TIMEOUT
+            if let Some(op) = in_flight
+                && self.now >= sent_at + REQUEST_TIMEOUT
             {
                 let (lane, number) = (PRODUCERS, op.0);
                 self.deliver(target, Input::HangUp { lane, number });
@@ -160,7 +162,7 @@ impl World {
         self.ask_for_conditions();
         self.sweep_acl_clients();
         if let Some(leader) = self.leader() {
-            self.follow_policy(leader);
+            self.advance_retention_checker(leader);
         }
         self.queue.push(self.now + SWEEP_INTERVAL, Event::Sweep);
     }
@@ -175,8 +177,8 @@ impl World {
         }
         let produced = self.batches.next(client, self.wall_ms());
         self.on_sent(&produced);
-        self.clients[client].waits_for = Some(produced.op);
-        self.clients[client].asked_at = self.now;
+        self.clients[client].in_flight = Some(produced.op);
+        self.clients[client].sent_at = self.now;
         let node = self.clients[client].target;
         if self.nodes[node].running.is_some() {
             self.deliver(node, Input::Produce(produced));
@@ -190,27 +192,27 @@ impl World {
 
     /// Delivers a response to a producer and schedules its next request.
     pub(crate) fn notify_client(&mut self, client: usize, op: OpId, outcome: ProduceOutcome) {
-        if client == self.nobody() {
+        if client == self.placeholder_client() {
             return;
         }
         if let Some(index) = client.checked_sub(self.clients.len()) {
             return self.notify_idempotent(index, op, outcome);
         }
-        if self.clients[client].waits_for != Some(op) {
+        if self.clients[client].in_flight != Some(op) {
             return;
         }
-        self.clients[client].waits_for = None;
+        self.clients[client].in_flight = None;
         let pause = match outcome {
             ProduceOutcome::Committed => self.clients[client].pace.next(self.now, &mut self.rng),
             ProduceOutcome::Unknown => {
                 self.stats.unknown += 1;
                 self.clients[client].target = self.rng.index(self.scenario.nodes());
-                self.rng.between(RETRY.0, RETRY.1)
+                self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1)
             }
-            ProduceOutcome::Again => self.rng.between(RETRY.0, RETRY.1),
+            ProduceOutcome::Again => self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1),
             ProduceOutcome::NotLeader(leader) => {
                 self.clients[client].target = self.next_target(leader);
-                self.rng.between(RETRY.0, RETRY.1)
+                self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1)
             }
         };
         self.queue.push(self.now + pause, Event::Client(client));

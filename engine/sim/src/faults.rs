@@ -29,9 +29,9 @@ pub(crate) mod wipes;
 
 use crate::faults::plan::{Fault, Phase, Planned, WAITING_INTERVAL};
 use crate::rng::Rng;
-use crate::trace::Who;
+use crate::trace::EventSource;
 use crate::world::disk::{arm_crash, arm_failure};
-use crate::world::network::NOBODY;
+use crate::world::network::NO_EXCHANGE;
 use crate::world::node::{Input, Outage};
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::setup::id_of;
@@ -63,15 +63,15 @@ impl World {
             planned.fault,
             leader.map(|leader| leader + 1)
         );
-        self.trace.say(self.now, Who::World, text);
+        self.trace.print_line(self.now, EventSource::World, text);
         self.end_copy();
         let meets_hold = leader.is_some_and(|leader| self.is_holding(leader));
-        if self.carry_out_fault(planned.fault, any, leader.unwrap_or(any), rng) {
+        if self.inject_fault(planned.fault, any, leader.unwrap_or(any), rng) {
             self.stats.faults += 1;
             self.holds.faults += u64::from(meets_hold);
         } else if self.now < planned.at + 2 * WAITING_INTERVAL {
             let text = format_args!("fault {} has to wait", planned.number);
-            self.trace.say(self.now, Who::World, text);
+            self.trace.print_line(self.now, EventSource::World, text);
             self.postpone(planned, rng);
         }
     }
@@ -84,7 +84,7 @@ impl World {
 
     /// Injects a fault. Returns false if its preconditions do not hold and it should be retried
     /// later.
-    fn carry_out_fault(&mut self, fault: Fault, any: usize, leader: usize, rng: &mut Rng) -> bool {
+    fn inject_fault(&mut self, fault: Fault, any: usize, leader: usize, rng: &mut Rng) -> bool {
         match fault {
             Fault::Crash => self.crash_and_restart(any, rng),
             Fault::CrashLeader => self.crash_and_restart(leader, rng),
@@ -115,7 +115,7 @@ impl World {
                 let until = self.now + 4 * self.random_duration(rng);
                 self.throttle_links(any, rng, until);
             }
-            Fault::EpochLeap => self.leap_epoch(any, rng),
+            Fault::EpochLeap => self.send_corrupt_epoch(any, rng),
             Fault::Pause => self.pause(any, rng),
             Fault::PauseLeader => self.pause(leader, rng),
             Fault::JumpClock => self.jump_clock(any, rng),
@@ -215,7 +215,7 @@ impl World {
         self.stats.clock_jumps += 1;
         let is_ahead = rng.chance(500);
         if is_ahead && (node < self.scenario.voters || self.voters.are_logged) {
-            self.break_leases();
+            self.suspend_lease_checks();
         }
         if is_ahead {
             self.member.on_clock_jump(ms);
@@ -223,7 +223,7 @@ impl World {
         self.nodes[node]
             .clocks
             .jump(if is_ahead { ms } else { -ms });
-        self.later(rng.between(S, 20 * S), FollowUp::SetClock(node));
+        self.schedule_follow_up(rng.between(S, 20 * S), FollowUp::SetClock(node));
         if let Some(running) = &mut self.nodes[node].running {
             running.deadline = None;
         }
@@ -232,7 +232,7 @@ impl World {
 
     /// Sends `node` a vote request with a high bit of the epoch flipped. Skips a node with an empty
     /// log, which would accept that epoch.
-    fn leap_epoch(&mut self, node: usize, rng: &mut Rng) {
+    fn send_corrupt_epoch(&mut self, node: usize, rng: &mut Rng) {
         let Some(running) = &self.nodes[node].running else {
             return;
         };
@@ -252,7 +252,7 @@ impl World {
             pre_vote: false,
         });
         let input = Input::Request {
-            token: NOBODY,
+            token: NO_EXCHANGE,
             sender: Some(Arc::clone(&self.nodes[other].process)),
             stamp: None,
             request,
@@ -273,7 +273,7 @@ impl World {
             has_slow_disk: false,
         });
         let input = Input::Request {
-            token: NOBODY,
+            token: NO_EXCHANGE,
             sender: None,
             stamp: None,
             request,

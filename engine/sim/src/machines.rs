@@ -7,18 +7,18 @@ use quorate_state::{Committed, Proposal, Record, Save, Snapshot, StateMachine};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
 
-/// The record header that marks a command supported only by version 2 of [`Chain`].
+/// The record header that marks a command supported only by version 2 of [`ChecksumMachine`].
 pub(crate) const NEW_COMMAND: &str = "new";
 
 /// A state machine that keeps a running checksum of all commands. Version 2 also counts the
 /// commands marked with [`NEW_COMMAND`].
 #[derive(Default)]
-pub(crate) struct Chain<const VERSION: u16 = 1> {
+pub(crate) struct ChecksumMachine<const VERSION: u16 = 1> {
     checksum: u32,
     new_commands: u32,
 }
 
-impl<const VERSION: u16> StateMachine for Chain<VERSION> {
+impl<const VERSION: u16> StateMachine for ChecksumMachine<VERSION> {
     const NAME: &'static str = "chain";
     const VERSION: u16 = VERSION;
     const OLDEST_VERSION: Option<u16> = if VERSION > 1 { Some(1) } else { None };

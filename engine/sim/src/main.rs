@@ -158,7 +158,7 @@ fn main() -> ExitCode {
         },
     };
     match args.seed {
-        Some(seed) => one(made(seed).cut_to(&cut), holding, args.trace),
+        Some(seed) => run_one_seed(made(seed).cut_to(&cut), holding, args.trace),
         None => many(&batch, &cut, made),
     }
 }
@@ -180,7 +180,7 @@ fn on_processes(arguments: &real::Arguments) -> ExitCode {
     }
 }
 
-fn one(scenario: Scenario, holding: Holding, tell: bool) -> ExitCode {
+fn run_one_seed(scenario: Scenario, holding: Holding, tell: bool) -> ExitCode {
     let seed = scenario.seed;
     let (outcome, holds) = run_holding(scenario, holding, tell);
     let Some(violation) = &outcome.violation else {

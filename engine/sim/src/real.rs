@@ -57,12 +57,12 @@ const OF_LEADER: [Fault; 6] = [
 /// The maximum duration of fault injection in one round.
 const FAULTS: Duration = Duration::from_secs(30);
 /// The expected duration of a round after fault injection ends.
-const REST: Duration = Duration::from_secs(6);
+const RECOVERY_TIME: Duration = Duration::from_secs(6);
 /// The timeout for each recovery step, such as a leader committing or all voters catching up.
 /// Equals ten election timeouts.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the leader must remain stable after the quorum has recovered.
-const CALM: Duration = Duration::from_secs(3);
+const STABLE_LEADER_TIME: Duration = Duration::from_secs(3);
 /// The polling interval of the main loop.
 const TICK: Duration = Duration::from_millis(5);
 
@@ -172,8 +172,11 @@ impl Harness {
         let end = Instant::now() + length;
         loop {
             let left = end.saturating_duration_since(Instant::now());
-            self.round(left.saturating_sub(REST).clamp(3 * CALM, FAULTS))?;
-            if Instant::now() + REST >= end {
+            self.round(
+                left.saturating_sub(RECOVERY_TIME)
+                    .clamp(3 * STABLE_LEADER_TIME, FAULTS),
+            )?;
+            if Instant::now() + RECOVERY_TIME >= end {
                 return Ok(());
             }
         }
@@ -196,7 +199,7 @@ impl Harness {
             .values()
             .next()
             .map_or(Offset(0), quorate_sim::checkers::LogCopy::end);
-        self.say(&format!("all logs are the same up to offset {end}"));
+        self.print_event(&format!("all logs are the same up to offset {end}"));
         Ok(())
     }
 
@@ -204,7 +207,7 @@ impl Harness {
         self.wait_for_commit()?;
         self.inject_faults(length)?;
         self.operator.heal()?;
-        self.say("everything heals");
+        self.print_event("everything heals");
         self.wait("not all voters started again", |harness| {
             harness.operator.is_healed().then_some(())
         })?;
@@ -212,7 +215,7 @@ impl Harness {
         self.check_stable_leader(epoch)?;
         clients.stop_producing();
         self.wait("not all voters caught up", |harness| {
-            harness.watch.end_of_all()
+            harness.watch.common_log_end()
         })?;
         Ok(())
     }
@@ -235,10 +238,12 @@ impl Harness {
                 let leader = self.watch.leader().map(|leader| leader.leader_id);
                 let what = self.operator.fault(planned, leader)?;
                 self.faults += 1;
-                self.say(&what);
+                self.print_event(&what);
             }
             if lapses > 0 && start.elapsed() >= next_lapse {
-                self.say("power fails, and disks forget what they flushed since the last time");
+                self.print_event(
+                    "power fails, and disks forget what they flushed since the last time",
+                );
                 self.operator.forget()?;
                 self.wait_for_commit()?;
                 lapses -= 1;
@@ -258,9 +263,9 @@ impl Harness {
         })
     }
 
-    /// Checks that no new leader is elected for the duration [`CALM`].
+    /// Checks that no new leader is elected for the duration [`STABLE_LEADER_TIME`].
     fn check_stable_leader(&mut self, from: Epoch) -> Result<(), Failure> {
-        let end = Instant::now() + CALM;
+        let end = Instant::now() + STABLE_LEADER_TIME;
         while Instant::now() < end {
             self.tick()?;
             let to = self
@@ -303,7 +308,7 @@ impl Harness {
         self.verifier.first_violation().map_err(Failure::Broken)
     }
 
-    fn say(&self, what: &str) {
+    fn print_event(&self, what: &str) {
         let ms = self.verifier.now() / MS;
         println!("{:4}.{:03} s: {what}", ms / 1000, ms % 1000);
     }

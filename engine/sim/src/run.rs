@@ -8,7 +8,7 @@ use crate::machines::{Latest, command};
 use crate::scenario::Scenario;
 use crate::stats::Stats;
 use crate::subject::{Subject, Typed};
-use crate::trace::Who;
+use crate::trace::EventSource;
 use crate::world::World;
 use quorate_state::driver::panic_text;
 use quorate_state::{Proposal, StateMachine};
@@ -136,7 +136,7 @@ fn run_once(
     if let Some(violation) = &violation {
         world
             .trace
-            .say(world.now, Who::World, format_args!("{violation}"));
+            .print_line(world.now, EventSource::World, format_args!("{violation}"));
     }
     let outcome = Outcome {
         seed,

@@ -199,7 +199,7 @@ impl Scenario {
             readers: rng.pick(&[2, 3]),
             idempotent_clients: rng.pick(&[1, 2, 3]),
             fetch_pipeline_depth: rng.pick(&[1, 1, 2, 4, 8]),
-            hand_over: hand_over(&mut rng),
+            hand_over: random_transfer_policy(&mut rng),
             without_pre_vote: rng.chance(50).then(|| rng.index(3)),
             is_embedded: false,
             lone_voter: rng.chance(50).then(|| rng.index(3)),
@@ -298,7 +298,7 @@ impl Scenario {
     }
 
     /// Returns the rule for which voters with empty logs may bootstrap the quorum.
-    pub(crate) fn founding(&self) -> Founding {
+    pub(crate) fn bootstrap_rule(&self) -> Founding {
         match self.first_command() {
             FirstCommand::Start => Founding::All,
             _ if self.is_embedded => Founding::Majority,
@@ -356,7 +356,7 @@ impl Scenario {
 
 /// Chooses a leadership transfer policy. Half of the runs use the default, and the rest use a short
 /// minimum term and possibly a preferred leader.
-fn hand_over(rng: &mut Rng) -> HandOver {
+fn random_transfer_policy(rng: &mut Rng) -> HandOver {
     if rng.chance(500) {
         return HandOver::default();
     }

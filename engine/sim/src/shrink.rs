@@ -35,7 +35,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Adopts `cut` and returns true if the reduced run still fails in the same way.
-    fn takes(&mut self, cut: Cut) -> bool {
+    fn try_reduction(&mut self, cut: Cut) -> bool {
         if self.runs_left == 0 {
             return false;
         }
@@ -52,7 +52,7 @@ impl Search<'_> {
     fn fewer_nodes(&mut self) {
         for observers in 0..self.best.observers.unwrap_or(self.scenario.observers) {
             let observers = Some(observers);
-            if self.takes(Cut {
+            if self.try_reduction(Cut {
                 observers,
                 ..self.best.clone()
             }) {
@@ -61,7 +61,7 @@ impl Search<'_> {
         }
         for voters in 1..self.best.voters.unwrap_or(self.scenario.voters) {
             let voters = Some(voters);
-            if self.takes(Cut {
+            if self.try_reduction(Cut {
                 voters,
                 ..self.best.clone()
             }) {
@@ -84,7 +84,7 @@ impl Search<'_> {
                     faults: Some(rest.clone()),
                     ..self.best.clone()
                 };
-                if self.takes(cut) {
+                if self.try_reduction(cut) {
                     kept = rest;
                 } else {
                     at = end;
@@ -101,7 +101,7 @@ impl Search<'_> {
                 faults_until_ms: Some((whole_ms * eighths / 8).max(1)),
                 ..self.best.clone()
             };
-            if self.takes(cut) {
+            if self.try_reduction(cut) {
                 return;
             }
         }

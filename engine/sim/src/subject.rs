@@ -67,13 +67,13 @@ pub(crate) struct Rollout {
 }
 
 /// A state machine wrapper that records outputs for comparison with the reference.
-struct Watched<S: StateMachine> {
+struct RecordingMachine<S: StateMachine> {
     state: S,
     end: u64,
     outputs: RefCell<Vec<(u64, S::Output)>>,
 }
 
-impl<S: StateMachine> StateMachine for Watched<S> {
+impl<S: StateMachine> StateMachine for RecordingMachine<S> {
     const NAME: &'static str = S::NAME;
     const VERSION: u16 = S::VERSION;
     const OLDEST_VERSION: Option<u16> = S::OLDEST_VERSION;
@@ -113,7 +113,7 @@ impl<S: StateMachine> StateMachine for Watched<S> {
 pub(crate) struct Typed<S: StateMachine> {
     new: Rc<dyn Fn() -> S>,
     command: Rc<dyn Fn(u64) -> Proposal<'static>>,
-    appliers: BTreeMap<usize, Applier<Watched<S>>>,
+    appliers: BTreeMap<usize, Applier<RecordingMachine<S>>>,
     newest_applied: u64,
     reference: S,
     /// The reference's outputs, by the base offset of each proposal.
@@ -146,7 +146,7 @@ impl<S: StateMachine> Typed<S> {
         version: u16,
         time_ms: i64,
     ) -> Result<(Call, Pending<Applied<()>>), Error> {
-        calls.propose::<Watched<S>>(proposal, version, time_ms)
+        calls.propose::<RecordingMachine<S>>(proposal, version, time_ms)
     }
 }
 
@@ -187,7 +187,7 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
     }
 
     fn start(&mut self, node: usize) -> Arc<Progress> {
-        let state = Watched {
+        let state = RecordingMachine {
             state: (self.new)(),
             end: 0,
             outputs: RefCell::default(),
@@ -215,7 +215,7 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
     }
 
     fn read(&self, _: usize, calls: &Calls) -> Result<(Call, Pending<u64>), Error> {
-        calls.read(false, |state: &Watched<S>| state.end)
+        calls.read(false, |state: &RecordingMachine<S>| state.end)
     }
 
     fn newest_applied(&self) -> u64 {

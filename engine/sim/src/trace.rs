@@ -6,7 +6,7 @@ use std::fmt;
 
 /// The source of a trace event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Who {
+pub enum EventSource {
     /// The simulator itself.
     World,
     /// The node with this index.
@@ -15,13 +15,13 @@ pub enum Who {
     Client(usize),
 }
 
-impl From<usize> for Who {
+impl From<usize> for EventSource {
     fn from(node: usize) -> Self {
         Self::Node(node)
     }
 }
 
-impl fmt::Display for Who {
+impl fmt::Display for EventSource {
     /// Formats the event source, showing nodes by id rather than by index.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -36,7 +36,7 @@ impl fmt::Display for Who {
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,
-    tell: bool,
+    is_printing: bool,
 }
 
 impl Trace {
@@ -46,32 +46,39 @@ impl Trace {
     pub fn new(tell: bool) -> Self {
         Self {
             hash: 0xcbf2_9ce4_8422_2325,
-            tell,
+            is_printing: tell,
         }
     }
 
     /// Records an event in the hash, and prints it if printing is enabled. `a` and `b` replace the
     /// placeholders `{a}` and `{b}` in `what`.
-    pub fn note(&mut self, at: Nanos, who: impl Into<Who>, what: &'static str, a: u64, b: u64) {
+    pub fn note(
+        &mut self,
+        at: Nanos,
+        who: impl Into<EventSource>,
+        what: &'static str,
+        a: u64,
+        b: u64,
+    ) {
         let who = who.into();
         let index = match who {
-            Who::World => 0,
-            Who::Node(index) => 1 + index as u64,
-            Who::Client(index) => 1000 + index as u64,
+            EventSource::World => 0,
+            EventSource::Node(index) => 1 + index as u64,
+            EventSource::Client(index) => 1000 + index as u64,
         };
         for word in [at, index, what.len() as u64, a, b] {
             self.mix(word);
         }
-        if self.tell {
+        if self.is_printing {
             let what = what.replace("{a}", &a.to_string());
             let what = what.replace("{b}", &b.to_string());
-            self.say(at, who, format_args!("{what}"));
+            self.print_line(at, who, format_args!("{what}"));
         }
     }
 
     /// Prints a line if printing is enabled, without affecting the hash.
-    pub fn say(&self, at: Nanos, who: impl Into<Who>, what: fmt::Arguments<'_>) {
-        if self.tell {
+    pub fn print_line(&self, at: Nanos, who: impl Into<EventSource>, what: fmt::Arguments<'_>) {
+        if self.is_printing {
             let (ms, us, who) = (at / MS, at % MS / US, who.into());
             println!("{ms:6}.{us:03} ms  {who:<10}{what}");
         }

@@ -156,7 +156,7 @@ pub(crate) struct Checkers {
     pub(crate) leaderships: Leaderships,
     pub(crate) states: States,
     pub(crate) reads: Reads,
-    pub(crate) kept: Kept,
+    pub(crate) retention_checker: Kept,
     pub(crate) keys: Keys,
     /// The durability model of each node's log, by node index.
     pub(crate) logs: Vec<DurableLog>,
@@ -249,7 +249,7 @@ impl World {
             leaderships: Leaderships::default(),
             states: States::default(),
             reads: Reads::default(),
-            kept: Kept::default(),
+            retention_checker: Kept::default(),
             keys: Keys::default(),
             lost: BTreeMap::new(),
             logs: (0..=scenario.nodes())
@@ -339,7 +339,7 @@ impl World {
         }
         self.stats.simulated = self.now;
         self.check_final_logs()?;
-        self.empty_all_but_one()?;
+        self.wipe_all_but_one()?;
         let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
         match has_faults && self.program.is_none() {
             true => bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace),
@@ -429,7 +429,7 @@ impl World {
             Event::EndStray(incarnation) => self.end_stray(incarnation),
             Event::FreeDiskSpace(node) => self.nodes[node].disk.limit_room(None),
             Event::Operator(node) => return self.operate(node),
-            Event::Voters => self.operate_voters(),
+            Event::Voters => self.request_random_change(),
             Event::Fault(planned) => self.fault(planned),
             Event::FollowUp(follow_up) => return self.on_follow_up(follow_up),
             Event::Heal => self.end_faults(),
@@ -467,7 +467,7 @@ impl World {
     /// Suspends the lease checks for one fetch timeout. Used when a voter may elect a new leader
     /// early, for example because a restart or a clock jump made it lose track of its last contact
     /// with the leader.
-    pub(crate) fn break_leases(&mut self) {
+    pub(crate) fn suspend_lease_checks(&mut self) {
         let lease = self.scenario.fetch_timeout_ms() * MS;
         self.leases_hold_from = self.leases_hold_from.max(self.now + lease);
     }

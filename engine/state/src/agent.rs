@@ -44,7 +44,7 @@ use crate::order::Report;
 use crate::progress::Progress;
 use crate::record::TIMEOUT;
 use crate::spec::Spec;
-use context::{Context, FIRST_ID, Limits, Outbox, Setup};
+use context::{Context, FIRST_REQUEST_ID, Limits, Outbox, Setup};
 use parts::Parts;
 use proposals::Open;
 use quorate_net::connection_set::Origin;
@@ -66,7 +66,7 @@ pub struct Agent {
     progress: Arc<Progress>,
     parts: Parts,
     /// The reason why the agent has stopped, if it has.
-    closed: Option<String>,
+    stop_reason: Option<String>,
 }
 
 impl Agent {
@@ -93,7 +93,7 @@ impl Agent {
             },
             parts: Parts::new(progress.applied()),
             progress,
-            closed: None,
+            stop_reason: None,
         }
     }
 
@@ -110,14 +110,14 @@ impl Agent {
     /// such a request must be passed to [`Self::on_response`].
     #[must_use]
     pub fn has_sent(id: u64) -> bool {
-        id >= FIRST_ID
+        id >= FIRST_REQUEST_ID
     }
 
     /// Returns the reason if the state machine has failed or the agent was closed. The node must
     /// then stop.
     #[must_use]
     pub fn closed(&self) -> Option<&str> {
-        self.closed.as_deref()
+        self.stop_reason.as_deref()
     }
 
     /// Returns whether startup loading is over: the snapshot was loaded, was unreadable or was not
@@ -146,13 +146,13 @@ impl Agent {
 
     /// Clears the state divergence alarm at the operator's request.
     pub fn dismiss_alarm(&mut self) {
-        self.parts.hashes.dismiss();
+        self.parts.hashes.dismiss_alarm();
     }
 
     /// Returns when [`Self::turn`] must next be called.
     #[must_use]
     pub fn deadline(&self, replica: &Replica) -> Option<Instant> {
-        self.closed
+        self.stop_reason
             .is_none()
             .then(|| self.parts.deadline(replica))?
     }
@@ -164,7 +164,7 @@ impl Agent {
         replica: &mut Replica,
         step: impl FnOnce(&mut Parts, &mut Context) -> Result<(), String>,
     ) {
-        if self.closed.is_some() {
+        if self.stop_reason.is_some() {
             return;
         }
         let cx = &mut Context {
@@ -174,7 +174,7 @@ impl Agent {
             progress: &self.progress,
             out: &mut self.out,
         };
-        self.parts.follow_leadership(cx);
+        self.parts.reset_on_leader_change(cx);
         if let Err(reason) = step(&mut self.parts, cx) {
             self.close(reason);
         }
@@ -182,7 +182,7 @@ impl Agent {
 
     /// Handles a call from the application.
     pub fn on_call(&mut self, now: Now, replica: &mut Replica, call: Call) {
-        if let Some(reason) = &self.closed {
+        if let Some(reason) = &self.stop_reason {
             return call.refuse(Error::Stopped(reason.clone()));
         }
         let timeout = if let Kind::Propose { timeout, .. } = call.0 {
@@ -226,7 +226,7 @@ impl Agent {
                     };
                     match is_stale {
                         true => parts.running.start_local_read(cx, read),
-                        false => _ = parts.reads.take(Some(read)),
+                        false => _ = parts.reads.enqueue(Some(read)),
                     }
                 }
                 Kind::Ask(request, caller) => parts.requests.take_own(LocalRequest {
@@ -250,7 +250,7 @@ impl Agent {
         request: ApiRequest,
         has_room: bool,
     ) {
-        if self.closed.is_some() || self.parts.is_leaving {
+        if self.stop_reason.is_some() || self.parts.is_leaving {
             return self
                 .out
                 .redirect(to, request.api(), "the leader is stopping");
@@ -268,10 +268,12 @@ impl Agent {
                 }
                 ApiRequest::Propose(request) => {
                     let own = (!request.states.is_empty()).then(|| parts.own_state(cx));
-                    parts.leading.take(cx, to, request, own);
+                    parts.leading.handle_propose(cx, to, request, own);
                 }
                 ApiRequest::AskState(request) => parts.requests.take(cx, to, request),
-                ApiRequest::FetchState(request) => parts.backups.take(cx, to, &request, has_room),
+                ApiRequest::FetchState(request) => {
+                    parts.backups.handle_fetch_state(cx, to, &request, has_room)
+                }
                 other => unreachable!("{} is not for an agent", other.api()),
             }
             Ok(())
@@ -316,7 +318,7 @@ impl Agent {
                 }
                 Report::NoView(end) => {
                     parts.no_snapshot_at = end;
-                    parts.hashes.on_save_at_rest(now.instant, false);
+                    parts.hashes.on_self_check_snapshot(now.instant, false);
                 }
                 Report::Response(id, bytes) => parts.requests.on_served(cx, id, bytes),
                 Report::Loaded(hash) => {
@@ -348,7 +350,7 @@ impl Agent {
         self.parts.is_leaving = is_leaving;
         // Checking in every iteration would take quadratic time under a flood of calls.
         let should_check = cfg!(debug_assertions) && self.parts.is_tick_due(now.instant);
-        self.with(now, replica, Parts::turn);
+        self.with(now, replica, Parts::run_iteration);
         if should_check {
             self.check_invariants();
         }
@@ -356,14 +358,14 @@ impl Agent {
 
     /// Stops the agent and fails all pending calls. Does nothing if it is already closed.
     pub fn close(&mut self, reason: String) {
-        if self.closed.is_none() {
+        if self.stop_reason.is_none() {
             self.progress.publish(|status| {
                 (status.leader, status.leads) = (None, false);
                 (status.health.is_current, status.health.fault) = (false, Some(Fault::Stopped));
             });
             self.parts
                 .close(&mut self.out, &Error::Stopped(reason.clone()));
-            self.closed = Some(reason);
+            self.stop_reason = Some(reason);
         }
     }
 
@@ -380,7 +382,7 @@ impl Agent {
         self.parts.check_invariants();
         self.out.check_invariants(&self.progress);
         assert!(
-            self.closed.is_none() || !self.has_open_calls(),
+            self.stop_reason.is_none() || !self.has_open_calls(),
             "a closed agent has completed every call"
         );
     }

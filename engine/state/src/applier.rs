@@ -70,7 +70,7 @@ pub struct Applier<S> {
     /// The state machine method being called and its log offset, for error messages.
     running: (&'static str, Offset),
     /// The range of offsets without records at the end of the most recently loaded snapshot.
-    unused: Range<Offset>,
+    trailing_offset_gap: Range<Offset>,
     has_failed: bool,
     /// The function to call between the steps of a snapshot load.
     pause: Option<Box<dyn FnMut() + Send>>,
@@ -86,7 +86,7 @@ impl<S: StateMachine> Applier<S> {
             progress: Arc::default(),
             decompressor: Decompressor::new(),
             running: ("", next),
-            unused: Offset(0)..Offset(0),
+            trailing_offset_gap: Offset(0)..Offset(0),
             has_failed: false,
             pause: None,
         };
@@ -146,7 +146,7 @@ impl<S: StateMachine> Applier<S> {
                 return Ok(Some(Report::Response(number, self.respond(&request))));
             }
             Step::Status(status) => self.deliver_status(*status),
-            Step::Save(version) => return Ok(Some(self.take_view(version))),
+            Step::Save(version) => return Ok(Some(self.capture_state(version))),
             Step::Load(path, info) => {
                 let mut pause = self.pause.take().unwrap_or_else(|| Box::new(|| ()));
                 let loaded = read_state(disk, &path, &info, &mut pause, |reader| {
@@ -180,7 +180,7 @@ impl<S: StateMachine> Applier<S> {
 
     /// Captures the state for a snapshot. A panic while capturing or writing it only fails that
     /// snapshot.
-    fn take_view(&self, version: u16) -> Report {
+    fn capture_state(&self, version: u16) -> Report {
         let end = self.next;
         let Some(view) = catch_panic("snapshot", || self.state.snapshot_as(version)).transpose()
         else {
@@ -257,8 +257,8 @@ impl<S: StateMachine> Applier<S> {
         }
         let has_begun = info.state.is_none() && self.next > Offset(0);
         let (known, mut kept) = (self.next, Offset(0));
-        let held = match self.unused.end == known {
-            true => self.unused.start,
+        let held = match self.trailing_offset_gap.end == known {
+            true => self.trailing_offset_gap.start,
             false => known,
         };
         while let Some(batch) = reader.next_batch()? {
@@ -283,7 +283,7 @@ impl<S: StateMachine> Applier<S> {
                 }
             }
         }
-        self.unused = kept..info.id.offset;
+        self.trailing_offset_gap = kept..info.id.offset;
         self.reach(info.id.offset);
         let whole = info.state.filter(|saved| saved.end == self.next);
         let hash = whole.map(|saved| hash_of(saved.end, saved.version, reader.digest));

@@ -50,7 +50,7 @@ impl Progress {
     #[must_use]
     pub fn status(&self) -> Status {
         let mut status = lock(&self.status).clone();
-        status.leads &= self.has_state_led(status.epoch);
+        status.leads &= self.was_notified_of_leadership(status.epoch);
         status.health = self.with_catching_up(status.health);
         status.applied = self.applied.load(Ordering::Acquire);
         status.committed = self.committed.load(Ordering::Acquire).max(status.applied);
@@ -78,7 +78,7 @@ impl Progress {
     }
 
     /// Returns whether the state machine has been notified that this node leads `epoch`.
-    pub(crate) fn has_state_led(&self, epoch: u32) -> bool {
+    pub(crate) fn was_notified_of_leadership(&self, epoch: u32) -> bool {
         self.led_epoch.load(Ordering::Acquire) == epoch
     }
 

@@ -131,7 +131,7 @@ impl ClientSecurity {
     }
 
     /// Sets whether a TLS client may fall back to plaintext.
-    pub(crate) fn or_plain(mut self, takes_plain: bool) -> Self {
+    pub(crate) fn with_plaintext_fallback(mut self, takes_plain: bool) -> Self {
         self.takes_plain = takes_plain && self.tls.is_some();
         self
     }
@@ -146,7 +146,9 @@ impl ClientSecurity {
     #[doc(hidden)]
     #[must_use]
     pub fn only_encrypted(self) -> Option<Self> {
-        self.tls.is_some().then(|| self.or_plain(false))
+        self.tls
+            .is_some()
+            .then(|| self.with_plaintext_fallback(false))
     }
 
     pub(crate) fn account(&self) -> Option<&Account> {
@@ -176,7 +178,9 @@ impl ClientSecurity {
     /// Fails if the server's certificate is no longer trusted.
     #[doc(hidden)]
     pub fn review(&self, channel: &mut Channel, host: &str) -> Result<(), SecurityError> {
-        (self.tls.as_ref()).map_or(Ok(()), |tls| channel.review_server(&tls.current(), host))
+        (self.tls.as_ref()).map_or(Ok(()), |tls| {
+            channel.revalidate_server(&tls.current(), host)
+        })
     }
 
     /// Starts a SASL exchange, or returns `None` if SASL is not configured.

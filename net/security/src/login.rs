@@ -74,10 +74,10 @@ pub struct Login {
     lifetime_ms: u64,
     state: State,
     /// Whether SASL messages arrive without Kafka headers, as they do after SaslHandshake v0.
-    is_bare: bool,
+    is_headerless: bool,
     user: Option<String>,
     /// The log offset at which the authenticated user was created. See [`Passwords::since`].
-    since: i64,
+    user_created_offset: i64,
     /// The number of successful authentications.
     count: u32,
 }
@@ -113,9 +113,9 @@ impl Login {
             users: Arc::new(Users::default()),
             lifetime_ms,
             state: State::Idle,
-            is_bare: false,
+            is_headerless: false,
             user: None,
-            since: 0,
+            user_created_offset: 0,
             count: 0,
         }
     }
@@ -134,8 +134,8 @@ impl Login {
 
     /// Returns the log offset at which the authenticated user was created. The offset distinguishes
     /// the user from a deleted user with the same name.
-    pub(crate) fn since(&self) -> Option<i64> {
-        self.user().map(|_| self.since)
+    pub(crate) fn user_created_offset(&self) -> Option<i64> {
+        self.user().map(|_| self.user_created_offset)
     }
 
     /// Returns whether authentication may have failed because this node's users are stale. If so,
@@ -150,7 +150,7 @@ impl Login {
     /// Returns whether the next SASL message arrives without a Kafka request header.
     #[must_use]
     pub fn is_bare(&self) -> bool {
-        self.is_bare
+        self.is_headerless
     }
 
     /// Returns the session lifetime in milliseconds, or 0 for unlimited.
@@ -176,7 +176,7 @@ impl Login {
         let chosen = Mechanism::find(name).filter(|one| self.mechanisms.contains(one));
         let chosen = chosen.ok_or(ErrorCode::UNSUPPORTED_SASL_MECHANISM)?;
         self.state = State::Chosen(chosen);
-        self.is_bare = version == 0;
+        self.is_headerless = version == 0;
         Ok(())
     }
 
@@ -219,8 +219,9 @@ impl Login {
         if is_plain {
             self.look_up_users();
             let (users, message) = (Arc::clone(&self.users), message.to_vec());
-            self.state =
-                State::Checking(hashing::later(move || check_plain(&*users, &message)).into());
+            self.state = State::Checking(
+                hashing::run_on_hashing_thread(move || check_plain(&*users, &message)).into(),
+            );
         }
         is_plain
     }
@@ -261,12 +262,12 @@ impl Login {
                 "a connection cannot reauthenticate as a different user",
             ));
         }
-        self.since = self.users.since(&user);
+        self.user_created_offset = self.users.since(&user);
         // A connection must not keep an old version of all users in memory.
         self.users = Arc::new(Users::default());
         self.user = Some(user);
         self.count += 1;
-        self.is_bare = false;
+        self.is_headerless = false;
         Ok(LoginAnswer {
             message,
             lifetime_ms: self.lifetime_ms,

@@ -112,12 +112,12 @@ impl NodeSettings {
     /// precedence over the global one, even if it is empty.
     #[must_use]
     pub fn value(&self, listener: &str, key: &str) -> Option<String> {
-        self.own_value(listener, key)
+        self.listener_override(listener, key)
             .or_else(|| self.values.get(key).cloned())
     }
 
     /// Returns the listener's override for `key`, ignoring the global value.
-    pub(crate) fn own_value(&self, listener: &str, key: &str) -> Option<String> {
+    pub(crate) fn listener_override(&self, listener: &str, key: &str) -> Option<String> {
         let own = format!("listener.name.{}.{key}", listener.to_lowercase());
         self.values.get(&own).cloned()
     }

@@ -282,7 +282,7 @@ pub(crate) fn handshake_in_memory(
 
 /// Returns whether a certificate error depends on the verifier's configuration. If so, a peer with
 /// a different trust store, certificate rules or host name might accept the certificate.
-pub(crate) fn may_pass_elsewhere(error: &Error) -> bool {
+pub(crate) fn depends_on_verifier(error: &Error) -> bool {
     matches!(
         error,
         Error::InvalidCertificate(

@@ -5,7 +5,7 @@ use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
 /// The capacity of a worker's job queue.
-const WAITING_MAX: usize = 1024;
+const QUEUED_JOBS_MAX: usize = 1024;
 
 type Work = Box<dyn FnOnce() + Send>;
 
@@ -24,7 +24,7 @@ impl Worker {
     /// Starts the thread if needed and returns its queue, or `None` if spawning failed.
     pub(crate) fn start(&self) -> Option<&SyncSender<Work>> {
         let spawn = || {
-            let (sender, queue) = sync_channel::<Work>(WAITING_MAX);
+            let (sender, queue) = sync_channel::<Work>(QUEUED_JOBS_MAX);
             let thread = thread::Builder::new().name(self.name.into());
             let spawned = thread.spawn(move || queue.into_iter().for_each(|work| work()));
             spawned.ok().map(|_| sender)

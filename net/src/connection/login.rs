@@ -12,7 +12,7 @@ impl Connection {
     /// Moves password hashing to a worker thread. The caller must keep polling for requests while
     /// [`Self::is_checking_password`] is true.
     #[must_use]
-    pub(crate) fn hashing_elsewhere(mut self) -> Self {
+    pub(crate) fn with_hashing_thread(mut self) -> Self {
         self.hashes_elsewhere = true;
         self
     }

@@ -9,7 +9,7 @@ const OLDER_RELEASES: [&str; 3] = ["0.1.", "0.2.", "0.3."];
 
 /// The client ID of the `quorate` CLI, which distinguishes it from other users of the client
 /// library.
-pub(super) const COMMAND_ID: &str = "quorate";
+pub(super) const CLI_CLIENT_ID: &str = "quorate";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Software {
@@ -27,7 +27,7 @@ pub(super) enum Software {
 impl Software {
     pub(super) fn learn(&mut self, request: &ApiRequest, client_id: Option<&str>) {
         match (*self, request) {
-            (_, ApiRequest::ApiVersions(request)) => self.learn_name(request, client_id),
+            (_, ApiRequest::ApiVersions(request)) => self.identify_client(request, client_id),
             (Self::OlderCommand, ApiRequest::DescribeQuorum(_)) => {
                 *self = Self::OlderCommandWithVoters;
             }
@@ -39,7 +39,7 @@ impl Software {
     }
 
     /// Identifies the client from an ApiVersions request. An unrecognized name changes nothing.
-    fn learn_name(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
+    fn identify_client(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
         let (name, version) = (
             &request.client_software_name,
             &request.client_software_version,
@@ -49,7 +49,7 @@ impl Software {
             *self = Self::KafkaPython;
         } else if name.contains("rdkafka") || name.starts_with("confluent-kafka") {
             *self = Self::LibrdkafkaAdmin;
-        } else if name == SOFTWARE_NAME && client_id == Some(COMMAND_ID) && is_older {
+        } else if name == SOFTWARE_NAME && client_id == Some(CLI_CLIENT_ID) && is_older {
             *self = Self::OlderCommand;
         }
     }

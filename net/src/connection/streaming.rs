@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 
 /// The size of the chunks in which large responses are sent. A chunk is too large for a single send
 /// operation, which guarantees that the event loop is woken when the chunk has been sent.
-const PIECE_BYTES: usize = 256 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
 
 /// The minimum average buffer size for a vectored send. Smaller buffers are cheaper to copy.
 const PART_BYTES_MIN: usize = 4 << 10;
@@ -59,7 +59,7 @@ impl Connection {
     pub(super) fn stream(&mut self, slot: Slot, response: &ApiResponse) -> Option<()> {
         let bytes = response.record_bytes();
         let pays = match self.kind {
-            ListenerKind::Client => bytes > PIECE_BYTES,
+            ListenerKind::Client => bytes > CHUNK_BYTES,
             ListenerKind::Controller => {
                 bytes >= LARGE_FRAME_BYTES && has_large_parts(response, bytes)
             }
@@ -105,7 +105,7 @@ impl Connection {
         } else {
             5
         };
-        let mut left = self.stream.bytes.min(pieces * PIECE_BYTES);
+        let mut left = self.stream.bytes.min(pieces * CHUNK_BYTES);
         let parts = self.stream.parts.iter().take(left / PART_BYTES_MIN + 3);
         let parts = parts.map_while(|part| {
             let count = part.len().min(left);
@@ -126,9 +126,9 @@ impl Connection {
     ///
     /// Does nothing unless the first queued buffer is larger than the chunk.
     #[cfg(feature = "server")]
-    pub(crate) fn lend_piece(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
+    pub(crate) fn lend_chunk(&mut self, send: impl FnOnce(&[u8]) -> usize) -> bool {
         // Without a copy, more bytes leave in the same time.
-        const LENT_BYTES: usize = 3 * PIECE_BYTES;
+        const LENT_BYTES: usize = 3 * CHUNK_BYTES;
         let Some(part) = self
             .stream
             .parts
@@ -147,11 +147,11 @@ impl Connection {
     ///
     /// Any responses queued behind the large one are appended to its final chunk, because the event
     /// loop may not be woken after that chunk is sent.
-    pub(super) fn next_piece(&mut self) -> Vec<u8> {
+    pub(super) fn next_chunk(&mut self) -> Vec<u8> {
         let mut piece = self.buffers.pop().unwrap_or_default();
-        piece.reserve_exact(PIECE_BYTES);
+        piece.reserve_exact(CHUNK_BYTES);
         self.stream
-            .take(PIECE_BYTES, |bytes| piece.extend_from_slice(bytes));
+            .take(CHUNK_BYTES, |bytes| piece.extend_from_slice(bytes));
         if self.stream.bytes == 0 {
             piece.append(&mut self.output);
         }

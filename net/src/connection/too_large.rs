@@ -24,7 +24,7 @@ const PRODUCER_ID_AT: usize = 43;
 
 /// An oversized Produce request whose remaining bytes are being read and dropped.
 #[derive(Debug)]
-pub(super) struct Discarded {
+pub(super) struct OversizedRequest {
     header: RequestHeader,
     response: ApiResponse,
     /// The start of the request, if its producer is idempotent.
@@ -74,7 +74,7 @@ impl Connection {
         let Some(discarded) = self.too_large.take_if(|_| !self.input.is_discarding()) else {
             return Ok(None);
         };
-        let Discarded {
+        let OversizedRequest {
             header,
             response,
             idempotent,
@@ -93,7 +93,7 @@ impl Connection {
     }
 }
 
-fn read_start(start: &Bytes, text: &str) -> Option<Discarded> {
+fn read_start(start: &Bytes, text: &str) -> Option<OversizedRequest> {
     let mut reader = Reader::new(start);
     let mut header = RequestHeader::decode_start(&mut reader).ok()?;
     let api = check_served(ListenerKind::Client, &header).ok()?;
@@ -104,7 +104,7 @@ fn read_start(start: &Bytes, text: &str) -> Option<Discarded> {
     let is_idempotent = batch.is_some_and(|batch| batch[PRODUCER_ID_AT].cast_signed() >= 0);
     let request = request.into();
     let response = refusals::with_error(&request, version, ErrorCode::MESSAGE_TOO_LARGE, text)?;
-    Some(Discarded {
+    Some(OversizedRequest {
         header,
         response,
         idempotent: is_idempotent.then_some(request),

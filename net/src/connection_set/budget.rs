@@ -37,7 +37,7 @@ impl ConnectionCount {
     }
 
     /// Counts a new connection, or returns `false` if the limit is reached.
-    pub(super) fn try_enter(&self) -> bool {
+    pub(super) fn try_add_connection(&self) -> bool {
         try_increment(&self.open, self.max)
     }
 
@@ -46,7 +46,7 @@ impl ConnectionCount {
     }
 
     /// Counts a connection above the limit, or returns `false` if there are too many of those.
-    pub(super) fn try_enter_overflow(&self) -> bool {
+    pub(super) fn try_add_overflow(&self) -> bool {
         try_increment(&self.overflow, OVERFLOW_MAX)
     }
 
@@ -90,12 +90,12 @@ impl RequestBudget {
 
     /// Returns whether `bytes` may be preallocated for an incoming request. This is allowed only if
     /// at least half of the memory budget stays free.
-    pub(super) fn has_plenty_for(&self, bytes: usize) -> bool {
+    pub(super) fn may_preallocate(&self, bytes: usize) -> bool {
         self.used.load(Ordering::Relaxed) + bytes <= self.max / 2
     }
 
     /// Returns how many bytes must be freed to get below the limit.
-    pub(super) fn over(&self) -> usize {
+    pub(super) fn excess_bytes(&self) -> usize {
         (self.used.load(Ordering::Relaxed) + 1).saturating_sub(self.max)
     }
 
@@ -118,7 +118,7 @@ impl RequestBudget {
     }
 
     /// Returns whether a connection on any loop is waiting for memory.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(super) fn has_waiters(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 }
@@ -215,10 +215,10 @@ mod tests {
     #[test]
     fn connections_are_counted_over_all_loops() {
         let count = ConnectionCount::new(2);
-        assert!(count.try_enter() && count.try_enter());
-        assert!(!count.try_enter());
+        assert!(count.try_add_connection() && count.try_add_connection());
+        assert!(!count.try_add_connection());
         count.leave();
-        assert!(count.try_enter());
+        assert!(count.try_add_connection());
     }
 
     #[test]

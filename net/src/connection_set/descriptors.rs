@@ -4,7 +4,7 @@
 /// The file descriptors reserved for the log, rings, peer links, admin listener and standard
 /// streams. A node uses about 30, and connections above the limit take up to 32 (`overflow.rs`).
 /// Deleted files that are being freed take up to 16.
-const OWN: usize = 96;
+const RESERVED_DESCRIPTORS: usize = 96;
 
 /// The maximum number of connections to controller listeners, from peers, observers and tools.
 const CONTROLLERS_MAX: usize = 1024;
@@ -51,7 +51,7 @@ impl ConnectionShares {
     /// Controllers get up to a quarter, and clients get the rest, up to `clients_wanted`. Each side
     /// gets at least one.
     fn of(descriptors: usize, clients_wanted: usize) -> Self {
-        let spare = descriptors.saturating_sub(OWN);
+        let spare = descriptors.saturating_sub(RESERVED_DESCRIPTORS);
         let controllers = (spare / 4).clamp(1, CONTROLLERS_MAX);
         let clients = spare
             .saturating_sub(controllers)
@@ -84,7 +84,10 @@ mod tests {
             assert!(shares.clients >= 1 && shares.controllers >= 1);
             if descriptors >= 100 {
                 let sum = shares.clients + shares.controllers;
-                assert!(sum + OWN <= descriptors, "{shares:?} of {descriptors}");
+                assert!(
+                    sum + RESERVED_DESCRIPTORS <= descriptors,
+                    "{shares:?} of {descriptors}"
+                );
             }
         }
         let plenty = ConnectionShares {

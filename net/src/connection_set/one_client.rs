@@ -11,14 +11,14 @@ use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) struct One {
+pub(super) struct OneClient {
     pub(super) ring: Ring,
     pub(super) set: ConnectionSet,
     pub(super) client: TcpStream,
     pub(super) now: Instant,
 }
 
-impl One {
+impl OneClient {
     pub(super) fn new() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();

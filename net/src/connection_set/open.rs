@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// [`Slot::access`].
 ///
 /// [`Slot::access`]: crate::Slot::access
-pub(crate) type Editor = (
+pub(crate) type RewriteHooks = (
     fn(&ConnectionSecurity, &mut ApiRequest, i16),
     for<'a> fn(&ConnectionSecurity, &'a ApiResponse) -> Cow<'a, ApiResponse>,
 );
@@ -43,7 +43,7 @@ pub(super) struct Open {
     pub(super) protocol: Connection,
     /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
     /// received into their own buffer instead.
-    pub(super) spare: Option<Vec<u8>>,
+    pub(super) receive_buffer: Option<Vec<u8>>,
     pub(super) receiving: bool,
     pub(super) sending: bool,
     /// Whether sending is paused between two chunks of a large response.
@@ -53,9 +53,9 @@ pub(super) struct Open {
     ///
     /// The connection may send one byte without pausing for each byte produced beyond this
     /// baseline. Sending such bytes advances the baseline.
-    pub(super) credit_from: u64,
+    pub(super) pacing_baseline: u64,
     /// The bytes of the current send buffer that the kernel has accepted.
-    pub(super) sent: usize,
+    pub(super) sent_bytes: usize,
     pub(super) unsent: usize,
     pub(super) is_ready: bool,
     pub(super) is_dirty: bool,
@@ -63,37 +63,37 @@ pub(super) struct Open {
     pub(super) is_starved: bool,
     pub(super) closing: bool,
     /// Whether authentication has failed and the rejection is being delayed.
-    pub(super) is_held: bool,
+    pub(super) is_rejection_delayed: bool,
     pub(super) requests_open: usize,
     /// The refusals of consumer groups that were removed from requests in progress.
     pub(super) denied_groups: Vec<(Slot, ApiResponse)>,
     /// When the connection was accepted.
-    pub(super) since: Instant,
+    pub(super) accepted_at: Instant,
     /// When data was last received.
     pub(super) received: Instant,
     /// The total frame size of the outstanding requests.
     pub(super) in_flight_bytes: usize,
     /// The memory currently charged to the budgets for this connection.
-    pub(super) counted: Account,
+    pub(super) charged_memory: MemoryUsage,
     /// When data was last sent or received.
-    pub(super) active: Instant,
+    pub(super) last_active_at: Instant,
     /// When a send last started or made progress.
     pub(super) sent_at: Instant,
     /// When the most recent receive was submitted.
-    pub(super) asked_at: Instant,
+    pub(super) receive_submitted_at: Instant,
     /// The nanoseconds spent waiting for the client to send the current, incomplete request. This
     /// excludes the receive in progress, and any time during which the node had paused reading.
-    pub(super) frame_ns: u64,
+    pub(super) frame_wait_ns: u64,
 }
 
 /// Bytes that a connection keeps in memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Account {
+pub(super) struct MemoryUsage {
     pub(super) requests: usize,
     pub(super) answers: usize,
 }
 
-impl Account {
+impl MemoryUsage {
     /// Returns the number of buffered request bytes above the per-connection allowance
     /// [`SHARE_BYTES`]. Only these count against the shared memory budget.
     pub(super) fn request_excess(self) -> usize {
@@ -114,33 +114,33 @@ impl Open {
             socket: Arc::new(socket),
             security,
             protocol,
-            since: now,
-            spare: Some(Vec::with_capacity(RECEIVE_BYTES_MIN)),
+            accepted_at: now,
+            receive_buffer: Some(Vec::with_capacity(RECEIVE_BYTES_MIN)),
             receiving: false,
             sending: false,
             is_paused: false,
-            credit_from: 0,
-            sent: 0,
+            pacing_baseline: 0,
+            sent_bytes: 0,
             unsent: 0,
             is_ready: false,
             is_dirty: false,
             is_starved: false,
             closing: false,
-            is_held: false,
+            is_rejection_delayed: false,
             requests_open: 0,
             denied_groups: Vec::new(),
             in_flight_bytes: 0,
-            counted: Account::default(),
+            charged_memory: MemoryUsage::default(),
             received: now,
-            active: now,
+            last_active_at: now,
             sent_at: now,
-            asked_at: now,
-            frame_ns: 0,
+            receive_submitted_at: now,
+            frame_wait_ns: 0,
         }
     }
 
     /// Replaces the identity claimed in a request with the connection's verified identity.
-    pub(super) fn name_sender(&self, inbound: &mut Inbound) {
+    pub(super) fn set_verified_sender(&self, inbound: &mut Inbound) {
         inbound.slot.access = self.security.access();
         match &mut inbound.request {
             // DescribeGroups reports each member's client ID and host.
@@ -173,12 +173,12 @@ impl Open {
 
     /// Returns how many milliseconds the node has waited for the client to send the rest of the
     /// current request.
-    pub(super) fn frame_ms(&self, now: Instant) -> u64 {
-        now.ms_since(self.asked_at) + self.frame_ns / 1_000_000
+    pub(super) fn frame_wait_ms(&self, now: Instant) -> u64 {
+        now.ms_since(self.receive_submitted_at) + self.frame_wait_ns / 1_000_000
     }
 
-    pub(super) fn account(&self) -> Account {
-        Account {
+    pub(super) fn account(&self) -> MemoryUsage {
+        MemoryUsage {
             requests: self.protocol.input.held() + self.in_flight_bytes,
             answers: self.protocol.unsent() + self.unsent,
         }

@@ -13,7 +13,7 @@ use quorate_wire::hints::ClientHints;
 use quorate_wire::{ApiRequest, ListenerKind};
 
 /// The time in which a connection above the limit must send its first request.
-const UNIDENTIFIED_MS: u64 = 1_000;
+const FIRST_REQUEST_TIMEOUT_MS: u64 = 1_000;
 
 /// How long a command keeps its connection above the limit while most such places are taken.
 const COMMAND_MS: u64 = 10_000;
@@ -25,16 +25,16 @@ impl ConnectionSet {
     /// Counts a new connection, or returns `None` if it must be closed at once.
     pub(super) fn admit(&self) -> Option<Admission> {
         let count = &self.limits.connections;
-        if count.try_enter() {
+        if count.try_add_connection() {
             return Some(Admission::WithinLimit);
         }
-        (self.kind == ListenerKind::Client && count.try_enter_overflow())
+        (self.kind == ListenerKind::Client && count.try_add_overflow())
             .then_some(Admission::Unidentified)
     }
 
     /// Closes a connection above the limit. `request` is the one that it has just sent, if any.
     #[cold]
-    pub(super) fn turn_away(&mut self, index: u32, request: Option<&Inbound>) {
+    pub(super) fn reject_over_limit(&mut self, index: u32, request: Option<&Inbound>) {
         let Some(open) = self.slots[index as usize].open.as_mut() else {
             return;
         };
@@ -43,7 +43,8 @@ impl ConnectionSet {
             open.send_last_output();
         }
         self.stats.refused += 1;
-        self.warnings.refused(self.now, &*open.socket, self.open);
+        self.warnings
+            .log_connection_limit(self.now, &*open.socket, self.open);
         self.close(index);
     }
 
@@ -52,15 +53,15 @@ impl ConnectionSet {
         let is_crowded = self.limits.connections.is_overflow_crowded();
         let is_due = |open: &Open| match open.admission {
             Admission::WithinLimit => false,
-            Admission::Unidentified => now.ms_since(open.since) > UNIDENTIFIED_MS,
-            Admission::Command => is_crowded && now.ms_since(open.since) > COMMAND_MS,
+            Admission::Unidentified => now.ms_since(open.accepted_at) > FIRST_REQUEST_TIMEOUT_MS,
+            Admission::Command => is_crowded && now.ms_since(open.accepted_at) > COMMAND_MS,
         };
         for index in 0..self.slots.len() as u32 {
             if self
                 .open_at(index)
                 .is_some_and(|open| !open.closing && is_due(open))
             {
-                self.turn_away(index, None);
+                self.reject_over_limit(index, None);
             }
         }
     }

@@ -50,9 +50,15 @@ impl Pauses {
     /// Each byte that clients produce earns the connection one byte of send credit. If the credit
     /// covers the chunk, the chunk is deducted from it. Otherwise the connection pauses, provided
     /// that a client has produced recently.
-    pub(super) fn on_piece(&mut self, index: u32, open: &mut Open, bytes: usize, now: Instant) {
+    pub(super) fn on_chunk_sent(
+        &mut self,
+        index: u32,
+        open: &mut Open,
+        bytes: usize,
+        now: Instant,
+    ) {
         if self.credit(open) >= bytes as u64 {
-            open.credit_from = self.produced_bytes - self.credit(open) + bytes as u64;
+            open.pacing_baseline = self.produced_bytes - self.credit(open) + bytes as u64;
         } else if let Some(end) = self.end_of_next(now) {
             open.is_paused = true;
             self.connections.push(index);
@@ -61,7 +67,7 @@ impl Pauses {
     }
 
     fn credit(&self, open: &Open) -> u64 {
-        (self.produced_bytes - open.credit_from).min(CREDIT_BYTES_MAX)
+        (self.produced_bytes - open.pacing_baseline).min(CREDIT_BYTES_MAX)
     }
 
     fn end_of_next(&self, now: Instant) -> Option<Instant> {
@@ -98,7 +104,7 @@ impl ConnectionSet {
             };
             // The ring goes on from piece to piece while the credit lasts.
             let has_credit = self.pauses.credit(open) >= CREDIT_BYTES_MAX / 4;
-            let is_sent = may_lend && !has_credit && open.send_piece(self.now);
+            let is_sent = may_lend && !has_credit && open.send_chunk(self.now);
             may_lend &= !is_sent;
             open.is_paused = is_sent;
             self.account_and_mark_dirty(index);
@@ -116,13 +122,13 @@ impl Open {
     ///
     /// Returns `false` if nothing was sent. The caller then uses a regular asynchronous send, which
     /// handles full sockets and errors.
-    fn send_piece(&mut self, now: Instant) -> bool {
+    fn send_chunk(&mut self, now: Instant) -> bool {
         let flags = SendFlags::DONTWAIT | SendFlags::NOSIGNAL;
         let is_possible = !self.sending && !self.closing && !self.security.channel.is_encrypted();
         let send = |piece: &[u8]| send(&self.socket, piece, flags).unwrap_or(0);
-        let is_sent = is_possible && self.protocol.lend_piece(send);
+        let is_sent = is_possible && self.protocol.lend_chunk(send);
         if is_sent {
-            (self.active, self.sent_at) = (now, now);
+            (self.last_active_at, self.sent_at) = (now, now);
         }
         is_sent
     }
@@ -131,7 +137,7 @@ impl Open {
 #[cfg(test)]
 mod tests {
     use crate::connection_set::Origin;
-    use crate::connection_set::one_client::One;
+    use crate::connection_set::one_client::OneClient;
     use quorate_wire::fetch::{
         FetchPartitionResponse, FetchRequest, FetchResponse, FetchTopicResponse,
     };
@@ -144,7 +150,7 @@ mod tests {
         (0..1_500_000_u32).flat_map(u32::to_be_bytes).collect()
     }
 
-    fn ask(one: &mut One, api: ApiKey, request: &ApiRequest) -> Origin {
+    fn ask(one: &mut OneClient, api: ApiKey, request: &ApiRequest) -> Origin {
         let header = RequestHeader {
             api_key: api.code(),
             api_version: 4,
@@ -163,7 +169,7 @@ mod tests {
             .expect("the request arrives")
     }
 
-    fn produce(one: &mut One) {
+    fn produce(one: &mut OneClient) {
         let _ = ask(
             one,
             ApiKey::Produce,
@@ -172,8 +178,8 @@ mod tests {
     }
 
     /// Returns a fixture that starts streaming a large response just after a Produce.
-    fn streaming() -> One {
-        let mut one = One::new();
+    fn streaming() -> OneClient {
+        let mut one = OneClient::new();
         one.client.set_nonblocking(true).unwrap();
         let origin = ask(
             &mut one,
@@ -202,7 +208,7 @@ mod tests {
 
     /// Runs the loop until all started sends are delivered. Returns the number of new bytes
     /// received.
-    fn drain(one: &mut One, received: &mut Vec<u8>) -> usize {
+    fn drain(one: &mut OneClient, received: &mut Vec<u8>) -> usize {
         let before = received.len();
         loop {
             one.turn();

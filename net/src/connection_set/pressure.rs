@@ -29,17 +29,18 @@ const UNUSED_MS: u64 = 500;
 impl ConnectionSet {
     /// Closes connections whose request takes too long to arrive. Otherwise a client that sends a
     /// byte now and then would keep its connection for ever.
-    pub(super) fn close_late(&mut self, now: Instant) {
+    pub(super) fn close_slow_senders(&mut self, now: Instant) {
         let least_ms = REQUEST_MS.min(self.limits.idle_ms);
         let is_late = |open: &Open| {
             let earned_ms = open.protocol.buffered() as u64 * 1000 / BYTES_PER_SECOND;
             open.receiving
                 && open.protocol.is_request_arriving()
-                && open.frame_ms(now) > least_ms + earned_ms
+                && open.frame_wait_ms(now) > least_ms + earned_ms
         };
         // A client that has not logged in has less time, and costs little meanwhile.
-        let lingers =
-            |open: &Open| open.is_authenticating() && now.ms_since(open.since) > AUTHENTICATION_MS;
+        let lingers = |open: &Open| {
+            open.is_authenticating() && now.ms_since(open.accepted_at) > AUTHENTICATION_MS
+        };
         for index in 0..self.slots.len() {
             let open = self.slots[index].open.as_ref();
             if open.is_some_and(|open| !open.closing && lingers(open)) {
@@ -51,7 +52,7 @@ impl ConnectionSet {
         let closed = self.close_where(is_late);
         if closed > 0 {
             self.stats.late_closed += closed;
-            self.warnings.late(now, closed);
+            self.warnings.log_slow_requests(now, closed);
         }
     }
 
@@ -59,7 +60,7 @@ impl ConnectionSet {
     pub(super) fn close_idle(&mut self, now: Instant) {
         let idle_ms = self.limits.idle_ms;
         let is_idle = |open: &Open| {
-            let is_silent = now.ms_since(open.active) > idle_ms && open.requests_open == 0;
+            let is_silent = now.ms_since(open.last_active_at) > idle_ms && open.requests_open == 0;
             let is_not_reading = open.sending && now.ms_since(open.sent_at) > idle_ms;
             is_silent || is_not_reading
         };
@@ -71,7 +72,8 @@ impl ConnectionSet {
     pub(super) fn close_idle_admin(&mut self, connection: ConnectionId) {
         let entry = &self.slots[connection.index as usize];
         let is_idle = |open: &Open| {
-            let is_unused = open.requests_open == 0 && self.now.ms_since(open.active) > UNUSED_MS;
+            let is_unused =
+                open.requests_open == 0 && self.now.ms_since(open.last_active_at) > UNUSED_MS;
             is_unused && !open.sending && open.protocol.is_librdkafka_admin()
         };
         if entry.generation == connection.generation && entry.open.as_ref().is_some_and(is_idle) {
@@ -92,15 +94,15 @@ impl ConnectionSet {
                  (quorate.answers.max.bytes)",
             );
         }
-        if self.limits.requests.is_awaited() && self.limits.requests.is_used() {
+        if self.limits.requests.has_waiters() && self.limits.requests.is_used() {
             let is_stalled = |open: &Open| {
-                let asked_at = open.asked_at;
-                let late = now.ms_since(open.active.max(asked_at)) > STALLED_MS
-                    || open.frame_ms(now) > FRAME_MS;
+                let asked_at = open.receive_submitted_at;
+                let late = now.ms_since(open.last_active_at.max(asked_at)) > STALLED_MS
+                    || open.frame_wait_ms(now) > FRAME_MS;
                 // Who is not read from, because of others or of its own requests, can do nothing.
                 open.receiving && open.has_large_frame() && late
             };
-            let favoured = self.favoured.and_then(|index| self.open_at(index));
+            let favoured = self.budget_exempt.and_then(|index| self.open_at(index));
             let is_blocked = favoured.is_some_and(is_stalled);
             let mut closed = self.close_where(is_stalled);
             if is_blocked {
@@ -122,17 +124,17 @@ impl ConnectionSet {
     /// longest-waiting connections first, and stops once the budget has free space. Newer ones may
     /// be healthy clients whose data has simply not been read.
     fn close_starved(&mut self) -> u64 {
-        let mut bytes = self.limits.requests.over();
+        let mut bytes = self.limits.requests.excess_bytes();
         bytes = bytes.saturating_sub(self.bytes_held_by_closing());
         let mut due = Vec::new();
-        for index in &self.starved {
+        for index in &self.waiting_for_memory {
             let Some(open) = self.open_at(*index).filter(|open| open.requests_open == 0) else {
                 continue;
             };
             if bytes == 0 {
                 break;
             }
-            bytes = bytes.saturating_sub(open.counted.request_excess());
+            bytes = bytes.saturating_sub(open.charged_memory.request_excess());
             due.push(*index);
         }
         due.iter().for_each(|index| self.close(*index));
@@ -143,7 +145,9 @@ impl ConnectionSet {
     fn bytes_held_by_closing(&self) -> usize {
         let open = self.slots.iter().filter_map(|entry| entry.open.as_ref());
         let closing = open.filter(|open| open.closing);
-        closing.map(|open| open.counted.request_excess()).sum()
+        closing
+            .map(|open| open.charged_memory.request_excess())
+            .sum()
     }
 
     fn shed(&mut self, closed: u64, why: &str) {
@@ -169,10 +173,10 @@ impl ConnectionSet {
 
 #[cfg(test)]
 mod tests {
-    use crate::connection_set::one_client::One;
+    use crate::connection_set::one_client::OneClient;
     use std::io::Write;
 
-    impl One {
+    impl OneClient {
         fn arrived(&self) -> usize {
             self.set.open_at(0).unwrap().protocol.buffered()
         }
@@ -203,7 +207,7 @@ mod tests {
 
     #[test]
     fn a_request_that_comes_byte_by_byte_loses_its_connection_after_30_s() {
-        let mut one = One::new();
+        let mut one = OneClient::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(29, &[0]));
         assert!(!one.survives(3, &[0]));
@@ -211,14 +215,14 @@ mod tests {
 
     #[test]
     fn a_large_request_over_a_slow_link_has_the_time_it_needs() {
-        let mut one = One::new();
+        let mut one = OneClient::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(200, &[0; 17 * 1024]));
     }
 
     #[test]
     fn reserved_memory_earns_no_time() {
-        let mut one = One::new();
+        let mut one = OneClient::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(80, &[0; 16 * 1024]));
         assert!(one.set.request_bytes > 9_000_000);
@@ -228,7 +232,7 @@ mod tests {
     /// Checks that idle time before a request does not count toward the timeout for receiving it.
     #[test]
     fn a_request_after_a_long_pause_has_its_full_time() {
-        let mut one = One::new();
+        let mut one = OneClient::new();
         one.now = one.now.plus_ms(500_000);
         one.turn();
         assert!(one.survives(1, &start()));

@@ -5,19 +5,19 @@ use quorate_raft::Instant;
 
 /// The maximum number of connections revalidated at once, since verifying thousands of certificates
 /// would stall the loop.
-const REVIEWS_MAX: usize = 50;
+const REVALIDATIONS_MAX: usize = 50;
 const PAUSE_MS: u64 = 10;
 
 impl ConnectionSet {
     pub(super) fn review(&mut self, now: Instant) {
-        let mut left = REVIEWS_MAX;
-        for index in std::mem::take(&mut self.next_reviewed)..self.slots.len() {
+        let mut left = REVALIDATIONS_MAX;
+        for index in std::mem::take(&mut self.next_to_revalidate)..self.slots.len() {
             let is_due = |open: &&mut Open| !open.closing && open.security.needs_review();
             let Some(open) = self.slots[index].open.as_mut().filter(is_due) else {
                 continue;
             };
             if left == 0 {
-                (self.next_reviewed, self.next_sweep) = (index, now.plus_ms(PAUSE_MS));
+                (self.next_to_revalidate, self.next_sweep) = (index, now.plus_ms(PAUSE_MS));
                 return;
             }
             left -= 1;

@@ -34,13 +34,13 @@ impl ConnectionSet {
         open.receiving = false;
         match result {
             Ok(count) if count > 0 && !open.closing => {
-                open.active = now;
+                open.last_active_at = now;
                 open.received = now;
                 self.received_bytes += count as u64;
                 if open.protocol.is_request_arriving() {
-                    open.frame_ns += now.0.saturating_sub(open.asked_at.0);
+                    open.frame_wait_ns += now.0.saturating_sub(open.receive_submitted_at.0);
                 }
-                if open.spare.is_some() {
+                if open.receive_buffer.is_some() {
                     open.protocol.input.give_back(buf);
                     self.mark_ready(index);
                     return self.account_and_mark_dirty(index);
@@ -57,7 +57,7 @@ impl ConnectionSet {
                     buf = Vec::with_capacity(RECEIVE_BYTES_MAX);
                 }
                 buf.clear();
-                open.spare = Some(buf);
+                open.receive_buffer = Some(buf);
                 self.mark_ready(index);
                 self.account_and_mark_dirty(index);
             }
@@ -81,21 +81,21 @@ impl ConnectionSet {
         open.sending = false;
         match result {
             Ok(count) if count > 0 && !open.closing => {
-                open.active = now;
+                open.last_active_at = now;
                 open.sent_at = now;
                 self.sent_bytes += count as u64;
                 if buf.is_empty() {
                     open.protocol.on_parts_sent(count);
                 } else {
-                    open.sent += count;
+                    open.sent_bytes += count;
                     open.unsent -= count;
                 }
-                if open.sent < buf.len() {
+                if open.sent_bytes < buf.len() {
                     open.sending = true;
                     ring.send(
                         &open.socket,
                         buf,
-                        open.sent,
+                        open.sent_bytes,
                         tag | SEND << OP_SHIFT | u64::from(index),
                     );
                     self.account_and_mark_dirty(index);
@@ -122,7 +122,7 @@ impl ConnectionSet {
     }
 
     pub(super) fn start_io(&mut self, ring: &mut Ring) {
-        if !self.starved.is_empty() || self.favoured.is_some() {
+        if !self.waiting_for_memory.is_empty() || self.budget_exempt.is_some() {
             self.resume_starved();
         }
         let is_short = self.limits.requests.is_used();
@@ -138,7 +138,7 @@ impl ConnectionSet {
                 self.release(index);
                 continue;
             }
-            if open.is_held {
+            if open.is_rejection_delayed {
                 continue;
             }
             let user = self.tag | u64::from(index);
@@ -146,15 +146,15 @@ impl ConnectionSet {
             let must_wait = open.sending || (is_piece && open.is_paused);
             if !must_wait && let Some(bytes) = open.send(ring, user | SEND << OP_SHIFT) {
                 // The peer has read the earlier bytes, so the time for these begins.
-                (open.sending, open.sent, open.sent_at) = (true, 0, self.now);
+                (open.sending, open.sent_bytes, open.sent_at) = (true, 0, self.now);
                 if self.kind == ListenerKind::Controller && bytes >= SHARE_BYTES {
                     large.push(index);
                 }
                 if is_piece {
-                    self.pauses.on_piece(index, open, bytes, self.now);
+                    self.pauses.on_chunk_sent(index, open, bytes, self.now);
                 }
             }
-            let is_greedy = is_tight && open.counted.answers >= SHARE_BYTES;
+            let is_greedy = is_tight && open.charged_memory.answers >= SHARE_BYTES;
             if open.receiving
                 || open.is_ready
                 || open.is_starved
@@ -164,8 +164,8 @@ impl ConnectionSet {
                 continue;
             }
             let may_read = !is_short
-                || open.counted.requests < SHARE_BYTES
-                || (self.favoured == Some(index) && open.requests_open == 0);
+                || open.charged_memory.requests < SHARE_BYTES
+                || (self.budget_exempt == Some(index) && open.requests_open == 0);
             if !may_read {
                 self.starve(index);
                 continue;
@@ -174,12 +174,12 @@ impl ConnectionSet {
             let may_reserve = |arrived, length| {
                 is_plain
                     && arrived >= RECEIVE_BYTES_MAX / 2
-                    && self.limits.requests.has_plenty_for(length)
+                    && self.limits.requests.may_preallocate(length)
             };
             let frame = open.protocol.input.lend(may_reserve);
             let is_in_place = frame.is_some();
-            if let Some(buf) = frame.or_else(|| open.spare.take()) {
-                (open.receiving, open.asked_at) = (true, self.now);
+            if let Some(buf) = frame.or_else(|| open.receive_buffer.take()) {
+                (open.receiving, open.receive_submitted_at) = (true, self.now);
                 ring.recv(&open.socket, buf, user | RECEIVE << OP_SHIFT);
             }
             if is_in_place {

@@ -12,16 +12,16 @@ impl ConnectionSet {
     pub(super) fn starve(&mut self, index: u32) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_starved = true;
-            self.starved.push_back(index);
+            self.waiting_for_memory.push_back(index);
             self.limits.requests.begin_waiting();
         }
     }
 
     /// Resumes reading from a connection that was waiting for memory.
-    pub(super) fn unstarve(&mut self, index: u32) {
+    pub(super) fn resume_reading(&mut self, index: u32) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
             open.is_starved = false;
-            self.starved.retain(|starved| *starved != index);
+            self.waiting_for_memory.retain(|starved| *starved != index);
             self.limits.requests.end_waiting();
             self.mark_dirty(index);
         }
@@ -33,24 +33,24 @@ impl ConnectionSet {
     /// so that it can finish its request.
     pub(super) fn resume_starved(&mut self) {
         if !self.limits.requests.is_used() {
-            self.favoured = None;
-            while let Some(index) = self.starved.front() {
-                self.unstarve(*index);
+            self.budget_exempt = None;
+            while let Some(index) = self.waiting_for_memory.front() {
+                self.resume_reading(*index);
             }
             return;
         }
         let is_done = |index: u32| self.open_at(index).is_none_or(is_finished_or_stuck);
-        if self.favoured.is_some_and(is_done) {
-            self.favoured = None;
+        if self.budget_exempt.is_some_and(is_done) {
+            self.budget_exempt = None;
         }
-        if self.favoured.is_none() {
+        if self.budget_exempt.is_none() {
             let can_only_read = |index: &u32| {
                 let open = self.open_at(*index);
                 open.is_some_and(|open| open.requests_open == 0)
             };
-            self.favoured = self.starved.iter().copied().find(can_only_read);
-            if let Some(index) = self.favoured {
-                self.unstarve(index);
+            self.budget_exempt = self.waiting_for_memory.iter().copied().find(can_only_read);
+            if let Some(index) = self.budget_exempt {
+                self.resume_reading(index);
             }
         }
     }
@@ -65,5 +65,5 @@ impl ConnectionSet {
 fn is_finished_or_stuck(open: &Open) -> bool {
     let is_stuck = !open.receiving && !open.is_dirty && !open.is_ready;
     let has_ended = open.is_starved || is_stuck;
-    open.counted.requests < SHARE_BYTES || (has_ended && open.requests_open == 0)
+    open.charged_memory.requests < SHARE_BYTES || (has_ended && open.requests_open == 0)
 }

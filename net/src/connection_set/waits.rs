@@ -50,7 +50,7 @@ impl ConnectionSet {
     /// Suspends the connection's I/O, and rejects it after the failed-login delay.
     pub(super) fn refuse_login(&mut self, index: u32, error: SecurityError) {
         if let Some(open) = self.slots[index as usize].open.as_mut() {
-            open.is_held = true;
+            open.is_rejection_delayed = true;
             if !open.protocol.login().is_some_and(Login::is_unsure) {
                 open.security.on_login_failed();
             }
@@ -62,7 +62,7 @@ impl ConnectionSet {
     /// Sends a response that the security layer produced instead of the request handler. If the
     /// response depends on a background job, such as a file write, it is sent when the job
     /// finishes.
-    pub(super) fn respond_for_guard(
+    pub(super) fn send_security_response(
         &mut self,
         index: u32,
         inbound: Inbound,
@@ -101,7 +101,7 @@ impl ConnectionSet {
                     (open.protocol).respond(exchange.0.slot, |out| body.map(|body| out.put(&body)));
                 self.after_response(id.index, said);
             }
-            _ => self.respond_for_guard(id.index, exchange.0, exchange.1),
+            _ => self.send_security_response(id.index, exchange.0, exchange.1),
         }
     }
 
@@ -121,7 +121,8 @@ impl ConnectionSet {
             return;
         };
         self.stats.broken += 1;
-        self.warnings.refused_entry(self.now, &*open.socket, error);
+        self.warnings
+            .log_access_denied(self.now, &*open.socket, error);
         open.send_last_output();
         self.close(index);
     }
@@ -152,7 +153,7 @@ impl ConnectionSet {
                             let (code, text) = (ErrorCode::INVALID_REQUEST, error.to_string());
                             with_error(&inbound.request, inbound.slot.version(), code, &text)
                         });
-                        self.respond_for_guard(id.index, inbound, refusal.unwrap_or(response));
+                        self.send_security_response(id.index, inbound, refusal.unwrap_or(response));
                     }
                 },
             }

@@ -30,7 +30,7 @@ impl Default for Warnings {
 
 impl Warnings {
     /// Logs that a connection is being closed for an invalid request.
-    pub(super) fn broken(
+    pub(super) fn log_invalid_request(
         &mut self,
         now: Instant,
         socket: impl AsFd,
@@ -51,7 +51,12 @@ impl Warnings {
     }
 
     /// Logs that a connection was rejected by TLS, authentication or authorization.
-    pub(super) fn refused_entry(&mut self, now: Instant, socket: impl AsFd, error: &SecurityError) {
+    pub(super) fn log_access_denied(
+        &mut self,
+        now: Instant,
+        socket: impl AsFd,
+        error: &SecurityError,
+    ) {
         let words = "refusing a connection";
         match self.entry.admit(now) {
             Some(suppressed) => {
@@ -63,7 +68,7 @@ impl Warnings {
     }
 
     /// Logs that connections were closed because their requests arrived too slowly.
-    pub(super) fn late(&mut self, now: Instant, connections: u64) {
+    pub(super) fn log_slow_requests(&mut self, now: Instant, connections: u64) {
         if let Some(suppressed) = self.late.admit(now) {
             let words = "closing connections whose request took too long to arrive";
             tracing::info!(connections, suppressed, "{words}");
@@ -71,7 +76,7 @@ impl Warnings {
     }
 
     /// Logs that a connection was rejected by the connection limit.
-    pub(super) fn refused(&mut self, now: Instant, socket: impl AsFd, open: usize) {
+    pub(super) fn log_connection_limit(&mut self, now: Instant, socket: impl AsFd, open: usize) {
         if let Some(suppressed) = self.refused.admit(now) {
             let peer = peer_of(socket);
             tracing::warn!(

@@ -17,7 +17,7 @@ pub(super) struct Announcement {
     epoch: Epoch,
     sent_at: Option<Instant>,
     /// The peer and correlation ID of the request in flight.
-    waits_for: Option<(NodeId, i32)>,
+    in_flight: Option<(NodeId, i32)>,
 }
 
 impl Peers {
@@ -27,7 +27,7 @@ impl Peers {
         self.announcement = epoch.map(|epoch| Announcement {
             epoch,
             sent_at: None,
-            waits_for: None,
+            in_flight: None,
         });
     }
 
@@ -66,14 +66,14 @@ impl Peers {
         let correlation = link.next_correlation();
         announcement.sent_at = Some(now);
         if link.outbound.enqueue(&request, correlation).is_ok() {
-            announcement.waits_for = Some((link.peer.id, correlation));
+            announcement.in_flight = Some((link.peer.id, correlation));
             self.traffic.requests.add(1);
         }
     }
 
     /// Handles the response if it belongs to the pending UpdateRaftVoter, and returns whether it
     /// did.
-    pub(super) fn is_announced(
+    pub(super) fn handle_announcement_response(
         &mut self,
         from: NodeId,
         correlation: i32,
@@ -82,10 +82,10 @@ impl Peers {
         let Some(announcement) = &mut self.announcement else {
             return false;
         };
-        if announcement.waits_for != Some((from, correlation)) {
+        if announcement.in_flight != Some((from, correlation)) {
             return false;
         }
-        announcement.waits_for = None;
+        announcement.in_flight = None;
         if let ApiResponse::UpdateRaftVoter(response) = response {
             let error = response.error_code;
             tracing::info!(

@@ -71,7 +71,7 @@ impl Peers {
             waiting_since: now,
             channel,
             outbound: outbound.with_login(security.login().map(ClientLogin::on_loop)),
-            login_ends: None,
+            login_expires_at: None,
             requests: VecDeque::new(),
             forwards,
             in_flight: VecDeque::new(),
@@ -81,10 +81,10 @@ impl Peers {
             opened_at: now,
             next_correlation: 1,
             records_at: None,
-            has_told_endpoints: false,
-            is_met: false,
+            has_reported_endpoints: false,
+            is_handshake_handled: false,
             fetch_version: None,
-            spare: Some(Vec::with_capacity(RECEIVE_BYTES)),
+            receive_buffer: Some(Vec::with_capacity(RECEIVE_BYTES)),
             busy: 0,
             sending: false,
             receiving: false,
@@ -148,7 +148,7 @@ impl Peers {
     ) {
         let link = self.links[index].as_mut().expect("it is being opened");
         if !addresses.is_empty() {
-            let silent = self.silent_addresses.get(&link.peer.id).unwrap_or(&0);
+            let silent = self.connect_timeouts.get(&link.peer.id).unwrap_or(&0);
             let first = silent % addresses.len();
             addresses.rotate_left(first);
         }

@@ -11,9 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Clone, Debug)]
 pub struct Directory {
     own_id: NodeId,
-    own: Option<Endpoint>,
+    own_endpoint: Option<Endpoint>,
     /// The client endpoint of each peer, or `None` if the peer reported that it has none.
-    learnt: BTreeMap<NodeId, Option<Endpoint>>,
+    peer_endpoints: BTreeMap<NodeId, Option<Endpoint>>,
     /// The peers that are Apache Kafka controllers or Raft servers, and therefore serve no
     /// producers or consumers.
     without_clients: BTreeSet<NodeId>,
@@ -24,11 +24,11 @@ pub struct Directory {
 impl Directory {
     /// Creates a table of client endpoints that contains only this node's endpoint, if it has one.
     #[must_use]
-    pub fn new(own_id: NodeId, own: Option<Endpoint>) -> Self {
+    pub fn new(own_id: NodeId, own_endpoint: Option<Endpoint>) -> Self {
         Self {
             own_id,
-            own,
-            learnt: BTreeMap::new(),
+            own_endpoint,
+            peer_endpoints: BTreeMap::new(),
             without_clients: BTreeSet::new(),
             absent: BTreeSet::new(),
         }
@@ -40,7 +40,7 @@ impl Directory {
             self.without_clients.remove(&id);
         } else if id != self.own_id && id >= 0 {
             self.without_clients.insert(id);
-            self.learnt.remove(&id);
+            self.peer_endpoints.remove(&id);
         }
     }
 
@@ -67,14 +67,14 @@ impl Directory {
     /// unknown. This node's own endpoint is never changed.
     pub fn learn(&mut self, from: NodeId, endpoints: Vec<(NodeId, Endpoint)>) {
         if from >= 0 {
-            self.learnt.insert(from, None);
+            self.peer_endpoints.insert(from, None);
         }
         let others = |(id, _): &(NodeId, Endpoint)| *id != self.own_id && *id >= 0;
         for (id, endpoint) in endpoints.into_iter().filter(others) {
             if id == from {
-                self.learnt.insert(id, Some(endpoint));
+                self.peer_endpoints.insert(id, Some(endpoint));
             } else {
-                self.learnt.entry(id).or_insert(Some(endpoint));
+                self.peer_endpoints.entry(id).or_insert(Some(endpoint));
             }
         }
     }
@@ -83,13 +83,13 @@ impl Directory {
     /// Followers do not talk to each other, so only the leader knows when one has moved.
     pub fn learn_presence(&mut self, leader: NodeId, listed: &[(NodeId, Endpoint)]) {
         for (id, endpoint) in listed {
-            if let Some(known) = self.learnt.get_mut(id) {
+            if let Some(known) = self.peer_endpoints.get_mut(id) {
                 *known = Some(endpoint.clone());
             }
         }
         let is_listed = |id: &NodeId| listed.iter().any(|(listed, _)| listed == id);
         let absent = self
-            .learnt
+            .peer_endpoints
             .keys()
             .filter(|id| !is_listed(id) && **id != leader);
         self.absent = absent.copied().collect();
@@ -105,17 +105,20 @@ impl Directory {
     #[must_use]
     pub fn get(&self, id: NodeId) -> Option<&Endpoint> {
         if id == self.own_id {
-            self.own.as_ref()
+            self.own_endpoint.as_ref()
         } else {
-            self.learnt.get(&id)?.as_ref()
+            self.peer_endpoints.get(&id)?.as_ref()
         }
     }
 
     /// Iterates over all known client endpoints, including this node's.
     pub fn iter(&self) -> impl Iterator<Item = (NodeId, &Endpoint)> {
-        let own = self.own.as_ref().map(|endpoint| (self.own_id, endpoint));
+        let own = self
+            .own_endpoint
+            .as_ref()
+            .map(|endpoint| (self.own_id, endpoint));
         own.into_iter().chain(
-            self.learnt
+            self.peer_endpoints
                 .iter()
                 .filter_map(|(id, one)| Some((*id, one.as_ref()?))),
         )

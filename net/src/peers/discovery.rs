@@ -19,7 +19,7 @@ impl Peers {
     /// Takes the addresses of voters that peers named since the last call.
     #[doc(hidden)]
     pub fn take_hints(&mut self) -> Vec<(NodeId, Endpoint)> {
-        std::mem::take(&mut self.hints)
+        std::mem::take(&mut self.address_hints)
     }
 
     /// Returns the cluster ID last reported by a peer. It is tracked only while this node has none.
@@ -80,7 +80,7 @@ impl Peers {
 
     /// Handles the response if it belongs to the request for voter addresses, and returns whether
     /// it did.
-    pub(super) fn is_hint(
+    pub(super) fn handle_hint_response(
         &mut self,
         index: usize,
         correlation: i32,
@@ -97,7 +97,8 @@ impl Peers {
         if let ApiResponse::DescribeCluster(cluster) = response
             && !is_of_other_cluster(&self.identity, cluster)
         {
-            self.hints.extend(raft_wire::client_endpoints(cluster));
+            self.address_hints
+                .extend(raft_wire::client_endpoints(cluster));
         }
         true
     }

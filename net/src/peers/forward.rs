@@ -32,7 +32,7 @@ impl Peers {
         let link = self.links[index].as_mut().expect("it was found or opened");
         let forwards = link.forwards.as_mut().expect("it is for the leader");
         let shared = [ApiKey::DescribeQuorum, ApiKey::Propose, ApiKey::AskState];
-        forwards.takes = shared.into_iter().find(|api| *api == request.api());
+        forwards.shared_api = shared.into_iter().find(|api| *api == request.api());
         forwards.requests.push_back((id, deadline, Some(request)));
         match found {
             Some(_) => self.mark_dirty(index),
@@ -56,8 +56,10 @@ impl Peers {
             else {
                 continue;
             };
-            let is_good = link.peer == *leader && !link.has_ended(now) && forwards.takes.is_some();
-            let fits = is_good && forwards.takes == Some(api);
+            let is_good = link.peer == *leader
+                && !link.is_login_expiring(now)
+                && forwards.shared_api.is_some();
+            let fits = is_good && forwards.shared_api == Some(api);
             match forwards.requests.front() {
                 Some((_, deadline, _)) if *deadline > now => {
                     found = found.or(fits.then_some(index))
@@ -72,7 +74,7 @@ impl Peers {
     /// Encodes the requests that wait on a link whose versions are negotiated.
     pub(super) fn enqueue_forwards(&mut self, now: Instant, index: usize) {
         let link = self.links[index].as_mut().expect("checked by the caller");
-        if !std::mem::replace(&mut link.is_met, true) {
+        if !std::mem::replace(&mut link.is_handshake_handled, true) {
             link.note_login(now);
         }
         let forwards = link.forwards.as_mut().expect("checked by the caller");
@@ -103,7 +105,7 @@ impl Peers {
             .pop_front()
             .expect("the outbound side matches responses");
         self.forwarded.push((id, Some(response)));
-        let is_used_up = forwards.takes.is_none() && forwards.requests.is_empty();
+        let is_used_up = forwards.shared_api.is_none() && forwards.requests.is_empty();
         if is_used_up {
             self.drop_link(index);
         }

@@ -25,7 +25,7 @@ pub(super) struct Link {
     pub(super) channel: Channel,
     pub(super) outbound: Outbound,
     /// When to replace the link because its SASL session is about to expire.
-    pub(super) login_ends: Option<Instant>,
+    pub(super) login_expires_at: Option<Instant>,
     /// The requests waiting to be encoded.
     pub(super) requests: VecDeque<(RequestId, Request)>,
     /// The requests in flight, with their correlation IDs and send times.
@@ -39,19 +39,19 @@ pub(super) struct Link {
     pub(super) directory_asked: Option<Instant>,
     /// Whether the peer has reported its client endpoints on this link. They may have changed since
     /// the previous link.
-    pub(super) has_told_endpoints: bool,
+    pub(super) has_reported_endpoints: bool,
     pub(super) opened_at: Instant,
     pub(super) next_correlation: i32,
     /// When records last arrived from the leader, used to measure this follower's processing time.
     /// It is cleared when the next request is sent.
     pub(super) records_at: Option<Instant>,
     /// Whether the result of the handshake has been processed.
-    pub(super) is_met: bool,
+    pub(super) is_handshake_handled: bool,
     /// The negotiated Fetch version, set only for Quorate peers.
     pub(super) fetch_version: Option<i16>,
     /// The reusable receive buffer, or `None` while a receive is using it. Large frames are
     /// received into their own buffer instead.
-    pub(super) spare: Option<Vec<u8>>,
+    pub(super) receive_buffer: Option<Vec<u8>>,
     pub(super) busy: u8,
     pub(super) sending: bool,
     pub(super) receiving: bool,
@@ -66,7 +66,7 @@ pub(super) struct Forwards {
     pub(super) requests: VecDeque<(u64, Instant, Option<ApiRequest>)>,
     /// The API whose requests may share this link, or `None` if the link is used for a single slow
     /// request.
-    pub(super) takes: Option<quorate_wire::ApiKey>,
+    pub(super) shared_api: Option<quorate_wire::ApiKey>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -108,12 +108,12 @@ impl Link {
     /// close it.
     pub(super) fn note_login(&mut self, now: Instant) {
         let lifetime_ms = self.outbound.login_lifetime_ms();
-        self.login_ends = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
+        self.login_expires_at = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms * 4 / 5));
     }
 
     /// Returns whether the link must be replaced because its SASL session is about to expire.
-    pub(super) fn has_ended(&self, now: Instant) -> bool {
-        self.login_ends.is_some_and(|end| now >= end)
+    pub(super) fn is_login_expiring(&self, now: Instant) -> bool {
+        self.login_expires_at.is_some_and(|end| now >= end)
     }
 
     pub(super) fn next_correlation(&mut self) -> i32 {

@@ -38,7 +38,7 @@ pub(super) struct Names {
 struct Entry {
     addresses: Vec<SocketAddr>,
     /// When the latest lookup began.
-    asked_at: Instant,
+    lookup_started_at: Instant,
     is_pending: bool,
 }
 
@@ -106,16 +106,16 @@ impl Peers {
         for voter in voters.voters() {
             let is_name = voter.endpoint.host.parse::<IpAddr>().is_err();
             let is_due = self.names.entries.get(&voter.endpoint).is_none_or(|entry| {
-                entry.addresses.is_empty() || now.ms_since(entry.asked_at) >= REFRESH_MS
+                entry.addresses.is_empty() || now.ms_since(entry.lookup_started_at) >= REFRESH_MS
             });
             if is_name && is_due && voter.key.id != self.identity.node_id {
                 self.look_up(voter.endpoint.clone());
             }
         }
         // Only the names of voters are refreshed, so all other entries expire here.
-        self.names
-            .entries
-            .retain(|_, entry| entry.is_pending || now.ms_since(entry.asked_at) < REFRESH_MS);
+        self.names.entries.retain(|_, entry| {
+            entry.is_pending || now.ms_since(entry.lookup_started_at) < REFRESH_MS
+        });
     }
 
     /// Requests a lookup unless one is pending, so that lookups that hang cannot pile up.
@@ -123,7 +123,7 @@ impl Peers {
         let entry = self.names.entries.entry(endpoint.clone()).or_default();
         if !entry.is_pending {
             entry.is_pending = true;
-            entry.asked_at = self.now;
+            entry.lookup_started_at = self.now;
             self.events.push(PeerEvent::Resolve { endpoint });
         }
     }
@@ -140,7 +140,7 @@ impl Peers {
         else {
             return;
         };
-        let due = entry.asked_at.plus_ms(LOOKUP_WAIT_MS);
+        let due = entry.lookup_started_at.plus_ms(LOOKUP_WAIT_MS);
         if self.now >= due {
             let addresses = entry.addresses.clone();
             self.connect(ring, index, addresses);

@@ -20,11 +20,11 @@ pub(crate) struct Reachability {
     problems: Problems,
     away_since: HashMap<NodeId, Instant>,
     /// Peers whose host names resolved to a different node.
-    mistaken: Vec<NodeId>,
+    resolved_to_other_node: Vec<NodeId>,
     /// Peers whose ACL rules reject this node's Raft requests.
-    denying: Vec<NodeId>,
+    denying_peers: Vec<NodeId>,
     /// Peers whose addresses lead to client listeners.
-    misdirected: Vec<NodeId>,
+    at_client_listener: Vec<NodeId>,
 }
 
 /// Returns whether a Raft response has the error CLUSTER_AUTHORIZATION_FAILED.
@@ -45,9 +45,9 @@ impl Reachability {
         Self {
             problems,
             away_since: HashMap::new(),
-            mistaken: Vec::new(),
-            denying: Vec::new(),
-            misdirected: Vec::new(),
+            resolved_to_other_node: Vec::new(),
+            denying_peers: Vec::new(),
+            at_client_listener: Vec::new(),
         }
     }
 
@@ -61,18 +61,18 @@ impl Reachability {
                 now,
                 Problem::new(ProblemKind::DifferentRights, peer.id, &peer.endpoint, text),
             );
-            if !self.denying.contains(&peer.id) {
-                self.denying.push(peer.id);
+            if !self.denying_peers.contains(&peer.id) {
+                self.denying_peers.push(peer.id);
             }
-        } else if self.denying.contains(&peer.id) {
-            self.denying.retain(|id| *id != peer.id);
+        } else if self.denying_peers.contains(&peer.id) {
+            self.denying_peers.retain(|id| *id != peer.id);
             self.problems.resolve(ProblemKind::DifferentRights, peer.id);
         }
     }
 
     /// Marks a peer as reachable. This is cheap while no peer is unreachable.
     pub(super) fn on_reached(&mut self, id: NodeId) {
-        let is_back = !self.away_since.is_empty() && !self.mistaken.contains(&id);
+        let is_back = !self.away_since.is_empty() && !self.resolved_to_other_node.contains(&id);
         if is_back && self.away_since.remove(&id).is_some() {
             self.problems.resolve(ProblemKind::Unreachable, id);
         }
@@ -80,12 +80,17 @@ impl Reachability {
 
     /// Records a completed handshake. `other` is set if the link reached a different node than
     /// intended.
-    pub(super) fn on_met(&mut self, now: Instant, peer: &Peer, other: Option<NodeId>) {
-        self.mistaken.retain(|id| *id != peer.id);
+    pub(super) fn on_handshake_complete(
+        &mut self,
+        now: Instant,
+        peer: &Peer,
+        other: Option<NodeId>,
+    ) {
+        self.resolved_to_other_node.retain(|id| *id != peer.id);
         let Some(other) = other else {
             return self.on_reached(peer.id);
         };
-        self.mistaken.push(peer.id);
+        self.resolved_to_other_node.push(peer.id);
         self.on_unreachable(now, peer, format!("its host name resolves to node {other}"));
     }
 
@@ -109,15 +114,15 @@ impl Reachability {
             ),
         );
         self.problems.report(now, problem);
-        if !self.misdirected.contains(&peer.id) {
-            self.misdirected.push(peer.id);
+        if !self.at_client_listener.contains(&peer.id) {
+            self.at_client_listener.push(peer.id);
         }
     }
 
     /// Clears an earlier report that the peer's address is a client listener.
     pub(super) fn on_controller_listener(&mut self, id: NodeId) {
-        if self.misdirected.contains(&id) {
-            self.misdirected.retain(|other| *other != id);
+        if self.at_client_listener.contains(&id) {
+            self.at_client_listener.retain(|other| *other != id);
             self.problems.resolve(ProblemKind::Unreachable, id);
         }
     }
@@ -139,7 +144,12 @@ impl Reachability {
     }
 
     /// Treats a closed connection as a failure if a handshake or response was outstanding.
-    pub(super) fn on_broken(&mut self, now: Instant, link: &Link, result: io::Result<usize>) {
+    pub(super) fn on_connection_closed(
+        &mut self,
+        now: Instant,
+        link: &Link,
+        result: io::Result<usize>,
+    ) {
         let owes = !link.in_flight.is_empty() || !link.outbound.is_ready();
         if owes {
             let why = match result {
@@ -152,7 +162,7 @@ impl Reachability {
 
     /// Handles this node giving up on a connection. Reports the peer as unresponsive if it had
     /// enough time to respond.
-    pub(super) fn on_given_up(&mut self, now: Instant, link: &Link) {
+    pub(super) fn on_connection_abandoned(&mut self, now: Instant, link: &Link) {
         let waited_ms = now.ms_since(link.waiting_since);
         let is_silent = match link.outbound.is_ready() {
             true => !link.in_flight.is_empty() && waited_ms >= SILENT_MS,

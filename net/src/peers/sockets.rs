@@ -25,7 +25,7 @@ impl Peers {
                 .outbound
                 .input()
                 .lend(|_, _| !link.channel.is_encrypted()))
-            .or_else(|| link.spare.take())
+            .or_else(|| link.receive_buffer.take())
         {
             link.receiving = true;
             link.busy += 1;
@@ -42,13 +42,13 @@ impl Peers {
     ) {
         let link = self.links[index].as_mut().expect("checked by the caller");
         let Ok(bytes @ 1..) = result else {
-            self.reachability.on_broken(now, link, result);
+            self.reachability.on_connection_closed(now, link, result);
             self.fail(index, RequestFailure::Disconnected);
             return;
         };
         link.waiting_since = now;
         self.traffic.received_bytes.add(bytes);
-        if link.spare.is_some() {
+        if link.receive_buffer.is_some() {
             link.outbound.input().give_back(buf);
         } else if let Err(error) = link.channel.received(&buf, &mut link.outbound) {
             self.reachability
@@ -57,7 +57,7 @@ impl Peers {
             return;
         } else {
             buf.clear();
-            link.spare = Some(buf);
+            link.receive_buffer = Some(buf);
         }
         // Before the handshake is complete, the bytes may belong to another protocol.
         if link.outbound.is_ready() {

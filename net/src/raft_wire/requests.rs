@@ -102,7 +102,7 @@ pub fn raft_request(
 #[inline(never)]
 fn vote_request(identity: &Identity, request: &vote::VoteRequest) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.the_log(
+    let partition = identity.single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,
@@ -122,7 +122,7 @@ fn begin_request(
     request: &begin::BeginQuorumEpochRequest,
 ) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.the_log(
+    let partition = identity.single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,
@@ -142,7 +142,7 @@ fn end_request(
     request: &end::EndQuorumEpochRequest,
 ) -> Result<Request, ErrorCode> {
     let topics = request.topics.iter();
-    let partition = identity.the_log(
+    let partition = identity.single_partition(
         request.cluster_id.as_deref(),
         topics.map(|topic| (topic.topic_name.as_str(), &topic.partitions[..])),
         |partition| partition.partition_index,

@@ -30,14 +30,14 @@ pub fn raft_response(
     match response {
         ApiResponse::Vote(response) => vote_response(response).map(without_records),
         ApiResponse::BeginQuorumEpoch(response) => {
-            let one = one(response.topics.iter().flat_map(|topic| &topic.partitions));
+            let one = exactly_one(response.topics.iter().flat_map(|topic| &topic.partitions));
             let one = one.map(|one| (one.error_code, one.leader_id, one.leader_epoch));
             epoch_response(response.error_code, one, &response.node_endpoints)
                 .map(Response::BeginQuorumEpoch)
                 .map(without_records)
         }
         ApiResponse::EndQuorumEpoch(response) => {
-            let one = one(response.topics.iter().flat_map(|topic| &topic.partitions));
+            let one = exactly_one(response.topics.iter().flat_map(|topic| &topic.partitions));
             let one = one.map(|one| (one.error_code, one.leader_id, one.leader_epoch));
             epoch_response(response.error_code, one, &response.node_endpoints)
                 .map(Response::EndQuorumEpoch)
@@ -53,7 +53,7 @@ fn without_records(response: Response) -> (Response, Bytes) {
     (response, Bytes::new())
 }
 
-fn one<T>(mut of: impl Iterator<Item = T>) -> Option<T> {
+fn exactly_one<T>(mut of: impl Iterator<Item = T>) -> Option<T> {
     let first = of.next();
     if of.next().is_some() { None } else { first }
 }
@@ -66,7 +66,7 @@ fn vote_response(response: &vote::VoteResponse) -> Option<Response> {
             granted: false,
         }));
     }
-    let one = one(response.topics.iter().flat_map(|topic| &topic.partitions))?;
+    let one = exactly_one(response.topics.iter().flat_map(|topic| &topic.partitions))?;
     Some(Response::Vote(VoteResponse {
         error: one.error_code,
         leader: leader_info(one.leader_id, one.leader_epoch, &response.node_endpoints),
@@ -122,10 +122,12 @@ fn fetch_response(
             snapshot: None,
         })));
     }
-    let partition = one(response
-        .responses
-        .iter_mut()
-        .flat_map(|topic| &mut topic.partitions))?;
+    let partition = exactly_one(
+        response
+            .responses
+            .iter_mut()
+            .flat_map(|topic| &mut topic.partitions),
+    )?;
     let leader = &partition.current_leader;
     let endpoint = response
         .node_endpoints
@@ -170,11 +172,11 @@ fn fetch_response(
         snapshot: (named.end_offset.0 >= 0 || named.epoch.0 >= 0)
             .then_some(OffsetAndEpoch::new(named.end_offset, named.epoch)),
     };
-    let records = whole(&mut partition.records);
+    let records = concat_parts(&mut partition.records);
     Some((Response::Fetch(message), records))
 }
 
-fn whole(parts: &mut Vec<Bytes>) -> Bytes {
+fn concat_parts(parts: &mut Vec<Bytes>) -> Bytes {
     match parts.len() {
         ..2 => parts.pop().unwrap_or_default(),
         _ => parts.concat().into(),
@@ -194,12 +196,14 @@ fn snapshot_response(response: &mut snapshot::FetchSnapshotResponse) -> Option<(
             },
         )));
     }
-    let partition = one(response
-        .topics
-        .iter_mut()
-        .flat_map(|topic| &mut topic.partitions))?;
+    let partition = exactly_one(
+        response
+            .topics
+            .iter_mut()
+            .flat_map(|topic| &mut topic.partitions),
+    )?;
     let leader = &partition.current_leader;
-    let bytes = whole(&mut partition.unaligned_records);
+    let bytes = concat_parts(&mut partition.unaligned_records);
     let message = FetchSnapshotResponse {
         error: partition.error_code,
         leader: leader_info(

@@ -30,15 +30,15 @@ macro_rules! stamp_of {
 
 /// The sentinel for an absent offset. It cannot be -1, which is the offset of a log's initial voter
 /// set.
-const NOWHERE: Offset = Offset(-2);
+const NO_OFFSET: Offset = Offset(-2);
 
 fn to_wire(stamp: Stamp) -> NodeStamp {
     let (first, marks) = (stamp.first_batch, stamp.landmarks);
     NodeStamp {
         origin_epoch: marks.origin_epoch.unwrap_or_default(),
-        alone_since: marks.alone_since.unwrap_or(NOWHERE),
+        alone_since: marks.alone_since.unwrap_or(NO_OFFSET),
         last_epoch: marks.last_epoch.unwrap_or_default(),
-        several_since: marks.several_since.unwrap_or(NOWHERE),
+        several_since: marks.several_since.unwrap_or(NO_OFFSET),
         first_state: first.map_or(0, |first| 1 + i8::from(first.is_committed)),
         first_epoch: first.map(|first| first.epoch).unwrap_or_default(),
         first_crc: first.map_or(0, |first| first.crc.cast_signed()),
@@ -82,9 +82,9 @@ fn from_wire(wire: &NodeStamp) -> Option<Stamp> {
         }),
         landmarks: Landmarks {
             origin_epoch: Some(wire.origin_epoch).filter(|epoch| *epoch > Epoch(0)),
-            alone_since: Some(wire.alone_since).filter(|offset| *offset > NOWHERE),
+            alone_since: Some(wire.alone_since).filter(|offset| *offset > NO_OFFSET),
             last_epoch: Some(wire.last_epoch).filter(|epoch| *epoch > Epoch(0)),
-            several_since: Some(wire.several_since).filter(|offset| *offset > NOWHERE),
+            several_since: Some(wire.several_since).filter(|offset| *offset > NO_OFFSET),
         },
         is_older: false,
         readable_version: wire.readable_version.cast_unsigned(),

@@ -41,11 +41,11 @@ fn certificate_of_an_authority_counts_only_if_it_is_trusted_itself() {
     let gate = open(&ours, &stores(&own, &own)).unwrap();
     let meet = |keys: &str, host| meet(&gate, &ssl_client(&stores(keys, &own)), host);
     assert_eq!(meet(&own, "localhost"), (Ok(()), Ok(())));
-    says(&meet(&own, "example.org").1, "not for example.org");
-    says(&meet(&other, "localhost").0, "CA:FALSE");
+    assert_error_contains(&meet(&own, "example.org").1, "not for example.org");
+    assert_error_contains(&meet(&other, "localhost").0, "CA:FALSE");
 
     write(&own, &authority, Some(&ours));
-    says(
+    assert_error_contains(
         &open(&ours, &stores(&own, &ours.path("ca.pem"))).map(drop),
         "CA:FALSE",
     );
@@ -62,7 +62,7 @@ fn common_name_counts_as_the_host_only_without_other_names() {
         let values = stores(&ours.issue("localhost", hosts, NOW), &ours.path("ca.pem"));
         let (_, end) = meet(&open(&ours, &values).unwrap(), &ssl_client(&values), host);
         match fault {
-            Some(fault) => says(&end, fault),
+            Some(fault) => assert_error_contains(&end, fault),
             None => assert_eq!(end, Ok(())),
         }
     }
@@ -131,7 +131,7 @@ fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
         ),
     ] {
         write(&node, &parameters, Some(issuer));
-        says(&Err(gate.guard.reload().remove(0).to_string()), fault);
+        assert_error_contains(&Err(gate.guard.reload().remove(0).to_string()), fault);
         assert_eq!(meet(&gate, &peer, "localhost"), (Ok(()), Ok(())));
     }
     ours.issue("node", &["localhost"], NOW);
@@ -153,11 +153,11 @@ fn files_of_openssl_work_or_get_their_command() {
     };
     for name in ["des3", "pbe-sha1-3des"] {
         assert_eq!(read(name, "secret"), Ok(()), "{name}");
-        says(&read(name, "wrong"), "Check ssl.key.password");
+        assert_error_contains(&read(name, "wrong"), "Check ssl.key.password");
     }
-    says(&read("pbe-sha1-2des", "secret"), "openssl pkcs8 -topk8");
-    says(&read("version-1", ""), "openssl x509 -req -extfile");
-    says(&read("trusted", ""), "openssl x509 -in");
+    assert_error_contains(&read("pbe-sha1-2des", "secret"), "openssl pkcs8 -topk8");
+    assert_error_contains(&read("version-1", ""), "openssl x509 -req -extfile");
+    assert_error_contains(&read("trusted", ""), "openssl x509 -in");
 
     let (ours, key) = (Certificates::new("ours"), KeyPair::generate().unwrap());
     let certificate = parameters("node", &[], NOW).self_signed(&key).unwrap();
@@ -167,7 +167,7 @@ fn files_of_openssl_work_or_get_their_command() {
     ] {
         let path = ours.path("file.der");
         fs::write(&path, der).unwrap();
-        says(
+        assert_error_contains(
             &open(&ours, &stores(&path, &path)).map(drop),
             &format!("openssl {command} -inform DER"),
         );
@@ -178,7 +178,7 @@ fn files_of_openssl_work_or_get_their_command() {
         [&[0x30, 0x82, 1, 3, 2, 1, 3, 0x30][..], &[0; 255]].concat(),
     )
     .unwrap();
-    says(
+    assert_error_contains(
         &open(&ours, &stores(&path, &path)).map(drop),
         "openssl pkcs12 -in",
     );
@@ -228,7 +228,7 @@ fn rules_narrow_what_an_authority_admits() {
     ] {
         let gate = gate(rule).unwrap();
         assert_eq!(meet(&gate, &ann, "localhost"), (Ok(()), Ok(())));
-        says(&meet(&gate, &bob, "localhost").0, refusal);
+        assert_error_contains(&meet(&gate, &bob, "localhost").0, refusal);
     }
     let no_list = format!("quorate.ssl.crl.location={}", ours.path("ca.pem"));
     for (wrong, cause) in [
@@ -242,7 +242,7 @@ fn rules_narrow_what_an_authority_admits() {
             "do not restrict",
         ),
     ] {
-        says(
+        assert_error_contains(
             &gate(wrong).map(drop).map_err(|error| error.to_string()),
             cause,
         );

@@ -97,7 +97,7 @@ fn a_removed_user_cannot_log_in_again() {
     fs::write(dir.path().join("users.txt"), "").unwrap();
     assert!(guard.reload().is_empty());
     let (refused, _) = log_in();
-    says(
+    assert_error_contains(
         &refused.map_err(|error| error.to_string()),
         "does not exist",
     );
@@ -168,7 +168,7 @@ fn what_fits_into_no_line_of_a_file_is_refused() {
 #[test]
 fn a_voter_changes_no_rules() {
     let voter = "allow CLUSTER_ACTION cluster 10.1.1.1 User:ANONYMOUS";
-    let (_dir, guard) = guarded(&format!("{OWN}{voter}"));
+    let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}{voter}"));
     let kind = ListenerKind::Controller;
     for (api, _) in kind.apis() {
         let is_passed_on = matches!(
@@ -194,7 +194,7 @@ fn a_voter_changes_no_rules() {
 /// id.
 #[test]
 fn metadata_tells_no_name_that_was_not_asked_for() {
-    let (_dir, guard) = guarded(OWN);
+    let (_dir, guard) = guard_with_rules(NODE_RULE);
     let by_id = MetadataTopicRequest {
         topic_id: Uuid([7; 16]),
         name: None,
@@ -222,7 +222,7 @@ fn no_change_of_a_user_locks_the_nodes_out() {
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
     let remove = |user: &str| UserChange::Remove(user.to_owned(), Hash::Sha256);
     let refused = guard.check_user_change(&remove("alice"));
-    says(
+    assert_error_contains(
         &refused.map_err(|error| error.to_string()),
         "node 1 logs in as",
     );
@@ -364,7 +364,7 @@ fn an_unreadable_file_is_not_taken_for_a_missing_one() {
         // Not even root can read a link to itself.
         std::os::unix::fs::symlink(&path, &path).unwrap();
         let loaded = Guard::load(settings, Problems::default(), Some(dir.path().into()));
-        says(
+        assert_error_contains(
             &loaded.map(drop).map_err(|error| error.to_string()),
             "cannot read",
         );

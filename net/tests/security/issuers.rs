@@ -105,7 +105,7 @@ fn a_trusted_certificate_signs_only_within_its_own_constraints() {
     ];
     for (root, fault) in cases {
         for verdict in verdicts(&[root], |_| {}) {
-            says(&verdict, &format!("\"CN=root\", which {fault}"));
+            assert_error_contains(&verdict, &format!("\"CN=root\", which {fault}"));
         }
     }
 }
@@ -124,14 +124,14 @@ fn a_root_whose_constraints_allow_the_chain_is_accepted() {
 fn a_root_for_servers_admits_no_client() {
     let root: Edit = |ca| ca.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let [as_client, as_server] = verdicts(&[root], |_| {});
-    says(&as_client, "lacks extendedKeyUsage=clientAuth");
+    assert_error_contains(&as_client, "lacks extendedKeyUsage=clientAuth");
     assert_eq!(as_server, Ok(()));
 }
 
 #[test]
 fn an_intermediate_needs_the_usage_for_signing_certificates() {
     for verdict in verdicts(&[|_| {}], without_cert_sign) {
-        says(&verdict, "\"CN=middle\", which may not sign");
+        assert_error_contains(&verdict, "\"CN=middle\", which may not sign");
     }
 }
 

@@ -184,7 +184,7 @@ fn meet(gate: &Gate, client: &ClientSecurity, host: &str) -> Ends {
     (node_end, client_end)
 }
 
-fn says(end: &Result<(), String>, part: &str) {
+fn assert_error_contains(end: &Result<(), String>, part: &str) {
     let error = end.as_ref().expect_err(part);
     assert!(error.contains(part), "{error:?} does not say {part:?}");
 }
@@ -216,9 +216,9 @@ fn certificates_let_in_and_keep_out() {
         (Ok(()), Ok(()))
     );
     let (node_says, client_says) = meet(&gate(&with_auth), &good, "example.org");
-    says(&client_says, "is for ");
-    says(&client_says, "not for example.org");
-    says(&node_says, "it refuses the certificate of this side");
+    assert_error_contains(&client_says, "is for ");
+    assert_error_contains(&client_says, "not for example.org");
+    assert_error_contains(&node_says, "it refuses the certificate of this side");
     let lax = format!("{trusting}ssl.endpoint.identification.algorithm=");
     let without_auth = gate(&stores(&ours, &node));
     assert_eq!(
@@ -227,10 +227,10 @@ fn certificates_let_in_and_keep_out() {
     );
 
     let (node_says, _) = meet(&gate(&with_auth), &client(&trusting), "localhost");
-    says(&node_says, "it has no certificate");
+    assert_error_contains(&node_says, "it has no certificate");
     let stranger = theirs.issue("alice", &[], now);
     let stranger = client(&format!("{trusting}ssl.keystore.location={stranger}"));
-    says(
+    assert_error_contains(
         &meet(&gate(&with_auth), &stranger, "localhost").0,
         "no certificate in ssl.truststore has signed",
     );
@@ -239,22 +239,22 @@ fn certificates_let_in_and_keep_out() {
         theirs.path("ca.pem")
     ));
     let (node_says, client_says) = meet(&without_auth, &wary, "localhost");
-    says(&client_says, "no certificate in ssl.truststore has signed");
-    says(&node_says, "it refuses the certificate of this side");
+    assert_error_contains(&client_says, "no certificate in ssl.truststore has signed");
+    assert_error_contains(&node_says, "it refuses the certificate of this side");
 
     let old = format!("{with_auth}\nssl.enabled.protocols=TLSv1.2");
     assert_eq!(meet(&gate(&old), &good, "localhost"), (Ok(()), Ok(())));
     let new = client(&format!("{trusting}ssl.enabled.protocols=TLSv1.3"));
-    says(
+    assert_error_contains(
         &meet(&gate(&old), &new, "localhost").0,
         "no TLS version in common",
     );
 
     let (node_says, client_says) = meet(&without_auth, &ClientSecurity::default(), "localhost");
-    says(&node_says, "does not use TLS");
-    says(&client_says, "the bytes belong to TLS");
+    assert_error_contains(&node_says, "does not use TLS");
+    assert_error_contains(&client_says, "the bytes belong to TLS");
     let unsecured = settings(ours.dir.path(), Protocol::Plaintext, "");
-    says(
+    assert_error_contains(
         &meet(&open_gate(unsecured).unwrap(), &good, "localhost").0,
         "the bytes belong to TLS",
     );
@@ -298,32 +298,32 @@ fn stores_that_cannot_serve_are_refused_with_the_remedy() {
         .last()
         .unwrap();
     let mixed = [blocks[0], blocks[1], key].concat();
-    says(
+    assert_error_contains(
         &open(&write("mixed.pem", mixed.as_bytes()), &trusted),
         "does not belong to the certificate",
     );
     let expired = ours.issue("expired", &["localhost"], (2001, 2002));
-    says(&open(&expired, &trusted), "has expired");
+    assert_error_contains(&open(&expired, &trusted), "has expired");
     let early = ours.issue("early", &["localhost"], (2900, 2999));
-    says(&open(&early, &trusted), "is not valid yet");
-    says(
+    assert_error_contains(&open(&early, &trusted), "is not valid yet");
+    assert_error_contains(
         &open(&write("a.jks", &[0xfe, 0xed, 0xfe, 0xed, 0]), &trusted),
         "keytool -importkeystore",
     );
-    says(
+    assert_error_contains(
         &open(&write("a.p12", &[0x30, 0x82, 1, 1]), &trusted),
         "openssl pkcs12 -in",
     );
-    says(
+    assert_error_contains(
         &open(&good, "ssl.keystore.type=jks"),
         "Quorate reads PEM stores, and this is JKS",
     );
-    says(&open("/nowhere.pem", &trusted), "cannot read /nowhere.pem");
-    says(
+    assert_error_contains(&open("/nowhere.pem", &trusted), "cannot read /nowhere.pem");
+    assert_error_contains(
         &open(&good, "ssl.client.auth=required"),
         "Set ssl.truststore.location",
     );
-    says(
+    assert_error_contains(
         &open(&good, "ssl.client.auth=yes"),
         "ssl.client.auth = \"yes\" is not allowed",
     );
@@ -383,16 +383,16 @@ fn a_login_needs_the_right_password_and_a_known_mechanism() {
         assert_eq!(meet(&all, &good, "h"), (Ok(()), Ok(())), "{mechanism}");
         for (user, password) in [("alice", "Secret"), ("bob", "secret")] {
             let (node_says, client_says) = meet(&all, &log_in(mechanism, user, password), "h");
-            says(&node_says, "does not exist or has another password");
-            says(&client_says, "the server refuses the login");
+            assert_error_contains(&node_says, "does not exist or has another password");
+            assert_error_contains(&client_says, "the server refuses the login");
         }
     }
     let scram = open_gate(settings(dir.path(), protocol, jaas)).unwrap();
     let (node_says, client_says) = meet(&scram, &log_in("PLAIN", "alice", "secret"), "h");
-    says(&node_says, "sasl.enabled.mechanisms does not name");
-    says(&client_says, "does not offer the mechanism");
+    assert_error_contains(&node_says, "sasl.enabled.mechanisms does not name");
+    assert_error_contains(&client_says, "does not offer the mechanism");
     let plain = open_gate(settings(dir.path(), Protocol::Plaintext, "")).unwrap();
-    says(
+    assert_error_contains(
         &meet(&plain, &log_in("PLAIN", "alice", "secret"), "h").1,
         "asks for no login",
     );
@@ -409,7 +409,7 @@ fn nothing_is_served_before_the_login() {
     assert!(error.contains("sent Metadata without a login"), "{error}");
 }
 
-fn guarded(rules: &str) -> (TempDir, Arc<Guard>) {
+fn guard_with_rules(rules: &str) -> (TempDir, Arc<Guard>) {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("acls.txt");
     fs::write(&path, rules).unwrap();
@@ -435,13 +435,13 @@ fn judge(
     security.judge(Instant(0), None, request, version)
 }
 
-const OWN: &str = "allow CLUSTER_ACTION cluster 127.0.0.1 User:ANONYMOUS\n";
+const NODE_RULE: &str = "allow CLUSTER_ACTION cluster 127.0.0.1 User:ANONYMOUS\n";
 
 /// Checks that each API that needs a permission rejects an unauthorized request before it reaches
 /// the request handler.
 #[test]
 fn each_request_without_its_right_is_refused_with_kafkas_error() {
-    let (_dir, guard) = guarded(&format!("{OWN}allow READ topic * User:alice"));
+    let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}allow READ topic * User:alice"));
     for kind in [ListenerKind::Client, ListenerKind::Controller] {
         for (api, versions) in kind.apis() {
             let is_free = [
@@ -478,7 +478,7 @@ fn each_request_without_its_right_is_refused_with_kafkas_error() {
 
 #[test]
 fn metadata_names_no_topic_to_those_who_may_not_see_it() {
-    let (_dir, guard) = guarded(&format!("{OWN}allow READ topic * User:alice"));
+    let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}allow READ topic * User:alice"));
     let gate = guard.gates(ListenerKind::Client).remove(0);
     let (mut security, _) = ConnectionSecurity::enter(&gate, "10.1.1.1".parse().unwrap()).unwrap();
     let mut request = MetadataRequest::default().into();
@@ -513,7 +513,9 @@ fn metadata_names_no_topic_to_those_who_may_not_see_it() {
 /// the receiver to resign, but not announcing another leader's resignation.
 #[test]
 fn an_order_to_resign_needs_another_right_than_a_voters_own_word() {
-    let (_dir, guard) = guarded(&format!("{OWN}allow ALTER cluster 10.1.1.1 User:ANONYMOUS"));
+    let (_dir, guard) = guard_with_rules(&format!(
+        "{NODE_RULE}allow ALTER cluster 10.1.1.1 User:ANONYMOUS"
+    ));
     let of = |leader_id| -> ApiRequest {
         let partition = EndQuorumEpochPartition {
             leader_id,
@@ -538,7 +540,7 @@ fn an_order_to_resign_needs_another_right_than_a_voters_own_word() {
 
 #[test]
 fn only_who_may_vote_is_believed_to_be_a_node() {
-    let (_dir, guard) = guarded(OWN);
+    let (_dir, guard) = guard_with_rules(NODE_RULE);
     let mut request = api_versions::ApiVersionsRequest {
         process: vec![Default::default()],
         ..Default::default()
@@ -554,11 +556,11 @@ fn only_who_may_vote_is_believed_to_be_a_node() {
 
 #[test]
 fn rules_that_stop_a_voter_are_refused_whole() {
-    let (dir, guard) = guarded(OWN);
+    let (dir, guard) = guard_with_rules(NODE_RULE);
     let path = dir.path().join("acls.txt");
     let load = || guard.reload().pop().map_or(Ok(()), Err);
     guard.note_node(2, &principal::Principal::user("two"), HERE);
-    fs::write(&path, format!("{OWN}allow READ topic * User:x")).unwrap();
+    fs::write(&path, format!("{NODE_RULE}allow READ topic * User:x")).unwrap();
     load().expect("node 2 is no voter");
     guard.know_voters([1, 2].into_iter());
     let fault = load().unwrap_err().to_string();
@@ -568,7 +570,7 @@ fn rules_that_stop_a_voter_are_refused_whole() {
     );
     fs::write(
         &path,
-        format!("{OWN}allow CLUSTER_ACTION cluster * User:two"),
+        format!("{NODE_RULE}allow CLUSTER_ACTION cluster * User:two"),
     )
     .unwrap();
     load().unwrap();
@@ -583,7 +585,7 @@ fn rules_that_stop_a_voter_are_refused_whole() {
 fn a_difference_between_nodes_becomes_a_problem_after_a_minute() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("acls.txt");
-    fs::write(&path, OWN).unwrap();
+    fs::write(&path, NODE_RULE).unwrap();
     let problems = Problems::default();
     let settings = NodeSettings {
         rules_file: Some(path),

@@ -71,12 +71,12 @@ fn a_file_with_a_valid_path_serves_whatever_else_it_has() {
     ] {
         assert_eq!(expiry(&middle, delivered, &[&root]), Ok(2700));
     }
-    says(
+    assert_error_contains(
         &expiry(&middle, &[&expired, &namesake], &[&root]).map(drop),
         "has expired",
     );
     for delivered in [&[&middle, &root][..], &[&middle, &cross]] {
-        says(
+        assert_error_contains(
             &expiry(&middle, delivered, &[&other]).map(drop),
             "no certificate in ssl.truststore",
         );

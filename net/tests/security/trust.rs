@@ -18,7 +18,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const NOW: (i32, i32) = (2020, 2999);
 const PATIENCE: Duration = Duration::from_secs(20);
 
-fn until(what: &str, mut is_done: impl FnMut() -> bool) {
+fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
     let began = std::time::Instant::now();
     while !is_done() {
         assert!(began.elapsed() < PATIENCE, "waited in vain for {what}");
@@ -139,7 +139,7 @@ impl Running {
     /// Advances the clock until exactly `count` connections remain open. The clock stops well
     /// before the idle timeout, so no connection is closed for being idle.
     fn sweep_until_open(&self, count: usize) {
-        until("the connections to end", || {
+        wait_until("the connections to end", || {
             let later = |ms| (ms < 9_000).then_some(ms + 20);
             let _ = self.0.now_ms.fetch_update(SeqCst, SeqCst, later);
             self.0.open.load(SeqCst) == count
@@ -193,7 +193,7 @@ fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
     fs::write(&path, signed.pem() + &key.serialize_pem()).unwrap();
     let mut client = node.connect(&all.client(&path));
 
-    until("the expiry", || now().as_secs() > end);
+    wait_until("the expiry", || now().as_secs() > end);
     all.remove_old(&guard);
     assert!(is_served(&mut client));
 }
@@ -211,7 +211,7 @@ fn renewing_an_authority_with_the_same_key_keeps_its_connections() {
     renewed.is_ca = IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     renewed.not_before = date_time_ymd(1970, 1, 1) + start;
     let renewed = renewed.self_signed(all.new.issuer.key()).unwrap();
-    until("the start of the renewed CA", || now() >= start);
+    wait_until("the start of the renewed CA", || now() >= start);
     fs::write(all.new.path("trusted.pem"), renewed.pem()).unwrap();
     assert_eq!(guard.reload(), []);
     assert!(is_served(&mut client));
@@ -236,7 +236,7 @@ fn a_handshake_that_began_before_the_removal_gains_nothing() {
         channel.received(&bytes, &mut outbound).unwrap();
     }
     let end = security.review(None).map_err(|error| error.to_string());
-    says(&end, "no longer trusted: no certificate in ssl.truststore");
+    assert_error_contains(&end, "no longer trusted: no certificate in ssl.truststore");
 }
 
 #[test]
@@ -285,7 +285,7 @@ fn a_link_ends_when_the_authority_of_its_peer_is_removed() {
         events
     };
     let mut met = Vec::new();
-    until("both links", || {
+    wait_until("both links", || {
         met.extend(
             turn(0)
                 .into_iter()

@@ -38,16 +38,17 @@ impl ListenerKind {
     /// Returns the APIs and versions that this kind of listener serves, sorted by key.
     #[must_use]
     pub fn apis(self) -> &'static [ServedApi] {
-        static CLIENT: LazyLock<Vec<ServedApi>> = LazyLock::new(|| ListenerKind::Client.served());
+        static CLIENT: LazyLock<Vec<ServedApi>> =
+            LazyLock::new(|| ListenerKind::Client.served_apis());
         static CONTROLLER: LazyLock<Vec<ServedApi>> =
-            LazyLock::new(|| ListenerKind::Controller.served());
+            LazyLock::new(|| ListenerKind::Controller.served_apis());
         match self {
             Self::Client => &CLIENT,
             Self::Controller => &CONTROLLER,
         }
     }
 
-    fn served(self) -> Vec<ServedApi> {
+    fn served_apis(self) -> Vec<ServedApi> {
         let served = |api| Some((api, self.versions(api)?));
         ApiKey::ALL.into_iter().filter_map(served).collect()
     }

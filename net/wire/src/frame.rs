@@ -85,7 +85,7 @@ struct Large {
     is_reserved: bool,
     /// How many bytes of the frame had arrived when [`FrameReader::lend`] last handed its buffer to
     /// the caller.
-    lent: usize,
+    lent_bytes: usize,
 }
 
 impl Large {
@@ -136,7 +136,7 @@ impl FrameReader {
             );
         }
         self.input.extend_from_slice(bytes);
-        self.find_large();
+        self.detach_large_frame();
     }
 
     /// Sets the size of the buffers that small frames share. Larger buffers help if frames are
@@ -148,7 +148,7 @@ impl FrameReader {
 
     /// Moves the next frame to memory of its own, if it is large.
     #[inline]
-    fn find_large(&mut self) {
+    fn detach_large_frame(&mut self) {
         if self.large.is_none()
             && let Ok(Some(start)) = self.peek()
             && start.length >= LARGE_FRAME_BYTES
@@ -159,7 +159,7 @@ impl FrameReader {
                 first_int16: start.first_int16,
                 bytes: self.input[LENGTH_SIZE..end].to_vec(),
                 is_reserved: false,
-                lent: 0,
+                lent_bytes: 0,
             });
             self.input.advance(end);
         }
@@ -175,7 +175,7 @@ impl FrameReader {
         let large = self.large.as_mut()?;
         let (arrived, length) = (large.bytes.len(), large.length);
         (arrived < length && (large.is_reserved || may_reserve(arrived, length))).then(|| {
-            (large.is_reserved, large.lent) = (true, arrived);
+            (large.is_reserved, large.lent_bytes) = (true, arrived);
             large.bytes.reserve_exact(length - arrived);
             std::mem::take(&mut large.bytes)
         })
@@ -209,14 +209,14 @@ impl FrameReader {
                 .take_if(|large| large.bytes.len() == large.length)
                 .map(|large| large.bytes.into())
         } else {
-            self.announced()?
+            self.announced_length()?
                 .filter(|length| self.input.len() >= LENGTH_SIZE + length)
                 .map(|length| {
                     self.input.advance(LENGTH_SIZE);
                     self.input.split_to(length).freeze()
                 })
         };
-        self.find_large();
+        self.detach_large_frame();
         Ok(frame)
     }
 
@@ -233,7 +233,7 @@ impl FrameReader {
                 is_whole: large.bytes.len() == large.length,
             }));
         }
-        let Some(length) = self.announced()? else {
+        let Some(length) = self.announced_length()? else {
             return Ok(None);
         };
         let head = self.input.get(LENGTH_SIZE..LENGTH_SIZE + 2);
@@ -248,7 +248,7 @@ impl FrameReader {
     /// Returns the number of received bytes not yet returned as frames.
     #[must_use]
     pub fn buffered(&self) -> usize {
-        let arrived = |large: &Large| LENGTH_SIZE + large.bytes.len().max(large.lent);
+        let arrived = |large: &Large| LENGTH_SIZE + large.bytes.len().max(large.lent_bytes);
         self.large.as_ref().map_or(0, arrived) + self.input.len()
     }
 
@@ -280,7 +280,7 @@ impl FrameReader {
         let there = self.input.len().min(LENGTH_SIZE + length);
         self.input.advance(there);
         self.discarding = LENGTH_SIZE + length - there;
-        self.find_large();
+        self.detach_large_frame();
     }
 
     #[doc(hidden)]
@@ -289,7 +289,7 @@ impl FrameReader {
     }
 
     /// Returns the validated length prefix of the next frame, if it has arrived.
-    fn announced(&self) -> Result<Option<usize>, FrameError> {
+    fn announced_length(&self) -> Result<Option<usize>, FrameError> {
         let Some(length) = self.input.first_chunk::<LENGTH_SIZE>() else {
             return Ok(None);
         };

@@ -121,7 +121,7 @@ impl Template {
         header: &mut RequestHeader,
         request: &mut ApiRequest,
     ) -> Option<()> {
-        let gap = self.gap(frame)?;
+        let gap = self.omitted_bytes(frame)?;
         self.read(frame, gap, CORRELATION, &mut header.correlation_id);
         match request {
             ApiRequest::Fetch(fetch) => {
@@ -146,7 +146,8 @@ impl Template {
     /// the correlation ID, or `None` if the regular decoder must be used.
     #[inline]
     pub fn read_response(&mut self, frame: &Bytes, response: &mut ApiResponse) -> Option<i32> {
-        let (ApiResponse::Fetch(fetch), gap, mut id) = (response, self.gap(frame)?, 0) else {
+        let (ApiResponse::Fetch(fetch), gap, mut id) = (response, self.omitted_bytes(frame)?, 0)
+        else {
             return None;
         };
         let partition = only(&mut only(&mut fetch.responses)?.partitions)?;
@@ -165,7 +166,7 @@ impl Template {
     /// Returns how many bytes longer `frame` is than the cached message, which is stored without
     /// its records. Returns `None` if `frame` is shorter or nothing is cached.
     #[inline(always)]
-    fn gap(&self, frame: &[u8]) -> Option<usize> {
+    fn omitted_bytes(&self, frame: &[u8]) -> Option<usize> {
         frame
             .len()
             .checked_sub(self.bytes.len())

@@ -319,7 +319,7 @@ impl BatchHeader {
 
     /// Returns whether `offset_delta` is possible for record `index`, allowing for records removed
     /// by compaction.
-    pub(super) fn may_have(&self, index: i32, offset_delta: i64) -> bool {
+    pub(super) fn is_valid_offset_delta(&self, index: i32, offset_delta: i64) -> bool {
         let gone = i64::from(self.last_offset_delta) + 1 - i64::from(self.count);
         let index = i64::from(index);
         (index..=index + gone).contains(&offset_delta)

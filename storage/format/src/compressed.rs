@@ -40,7 +40,7 @@ const SNAPPY_RATIO_MAX: usize = 22;
 const LZ4_MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
 /// An optional destination for decompressed records.
-type Keep<'a> = Option<&'a mut Vec<u8>>;
+type OutputBuffer<'a> = Option<&'a mut Vec<u8>>;
 
 /// A batch decompressor and validator that reuses its buffers.
 #[derive(Default)]
@@ -136,7 +136,7 @@ impl Decompressor {
         &mut self,
         batch: &[u8],
         bytes_max: u64,
-        keep: Keep<'_>,
+        keep: OutputBuffer<'_>,
     ) -> Result<CheckedRecords, BatchError> {
         let header = BatchHeader::parse(batch)?;
         let Some(bytes) = batch.get(BATCH_HEADER_BYTES..header.size) else {
@@ -144,7 +144,7 @@ impl Decompressor {
             return Err(BatchError::Cut { needed, found });
         };
         let checked = self.check_stream(&header, bytes, bytes_max, keep);
-        self.give_back(checked.map_or(u64::MAX, |checked| checked.bytes));
+        self.release_large_buffers(checked.map_or(u64::MAX, |checked| checked.bytes));
         checked.map_err(|fault| match fault {
             RecordsFault::Record { index, fault } => BatchError::Record { index, fault },
             RecordsFault::TooLarge => BatchError::Decompressed(bytes_max),
@@ -153,7 +153,7 @@ impl Decompressor {
     }
 
     /// Frees the buffer and the Zstandard decoder if a large batch has made them grow.
-    fn give_back(&mut self, decompressed_bytes: u64) {
+    fn release_large_buffers(&mut self, decompressed_bytes: u64) {
         if self.buffer.len() > KEPT_BYTES_MAX {
             self.buffer = Vec::new();
         }
@@ -168,7 +168,7 @@ impl Decompressor {
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
-        keep: Keep<'_>,
+        keep: OutputBuffer<'_>,
     ) -> Result<CheckedRecords, RecordsFault> {
         match header.codec() {
             Codec::None => check_or_keep(&mut &*bytes, header, bytes_max, keep),
@@ -185,7 +185,7 @@ impl Decompressor {
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
-        keep: Keep<'_>,
+        keep: OutputBuffer<'_>,
     ) -> Result<CheckedRecords, RecordsFault> {
         let mut source = Buffered::new(GzDecoder::new(bytes), &mut self.buffer);
         let checked = check_or_keep(&mut source, header, bytes_max, keep)?;
@@ -198,7 +198,7 @@ impl Decompressor {
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
-        keep: Keep<'_>,
+        keep: OutputBuffer<'_>,
     ) -> Result<CheckedRecords, RecordsFault> {
         let (blocks, is_framed) = match bytes.split_at_checked(XERIAL_HEADER_BYTES) {
             Some((start, blocks)) if start.starts_with(XERIAL_MAGIC) => (blocks, true),
@@ -210,7 +210,7 @@ impl Decompressor {
             block: &mut self.buffer,
             at: 0,
             end: 0,
-            left: bytes_max,
+            remaining_bytes: bytes_max,
         };
         check_or_keep(&mut source, header, bytes_max, keep)
     }
@@ -220,7 +220,7 @@ impl Decompressor {
         header: &BatchHeader,
         bytes: &[u8],
         bytes_max: u64,
-        keep: Keep<'_>,
+        keep: OutputBuffer<'_>,
     ) -> Result<CheckedRecords, RecordsFault> {
         let source = |_| RecordsFault::Source;
         let decoder = match &mut self.zstd {
@@ -245,7 +245,7 @@ fn check_or_keep(
     source: &mut impl BufRead,
     header: &BatchHeader,
     bytes_max: u64,
-    keep: Keep<'_>,
+    keep: OutputBuffer<'_>,
 ) -> Result<CheckedRecords, RecordsFault> {
     let Some(into) = keep else {
         return check_records(source, header, bytes_max);
@@ -320,7 +320,7 @@ struct Snappy<'a> {
     at: usize,
     end: usize,
     /// The remaining budget of decompressed bytes.
-    left: u64,
+    remaining_bytes: u64,
 }
 
 impl Snappy<'_> {
@@ -338,10 +338,10 @@ impl Snappy<'_> {
         if size > block.len().saturating_mul(SNAPPY_RATIO_MAX) {
             return Err(invalid());
         }
-        if size as u64 > self.left {
+        if size as u64 > self.remaining_bytes {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        self.left -= size as u64;
+        self.remaining_bytes -= size as u64;
         self.block.resize(size, 0);
         let made = snap::raw::Decoder::new().decompress(block, self.block);
         self.at = 0;
@@ -380,7 +380,7 @@ fn lz4(
     header: &BatchHeader,
     bytes: &[u8],
     bytes_max: u64,
-    keep: Keep<'_>,
+    keep: OutputBuffer<'_>,
 ) -> Result<CheckedRecords, RecordsFault> {
     // Version 1, independent blocks, no dictionary, nothing reserved. The rest the decoder checks.
     match bytes.split_first_chunk() {

@@ -11,10 +11,10 @@ use std::{fmt, str};
 pub(crate) const CONDITION_PREFIX: &[u8; 11] = b"quorate.if.";
 
 /// The condition header names. The log stores indexes into this list, so its order is fixed.
-pub(crate) const NAMES: [&str; 5] = [OFFSET, ABSENT, OTHER, END, PART];
+pub(crate) const NAMES: [&str; 5] = [OFFSET, ABSENT, OTHER_KEY_HEADER, END, PART];
 const OFFSET: &str = "quorate.if.offset";
 const ABSENT: &str = "quorate.if.absent";
-const OTHER: &str = "quorate.if.other";
+const OTHER_KEY_HEADER: &str = "quorate.if.other";
 const END: &str = "quorate.if.end";
 const PART: &str = "quorate.if.part";
 
@@ -58,13 +58,13 @@ fn resembles_condition(name: &[u8]) -> bool {
         let start = letters.strip_suffix(word);
         let end = letters.strip_prefix(b"quorateif");
         without_if == Some(word)
-            || start.is_some_and(|start| differs_once(start, b"quorateif"))
-            || end.is_some_and(|end| differs_once(end, word))
+            || start.is_some_and(|start| is_one_edit_apart(start, b"quorateif"))
+            || end.is_some_and(|end| is_one_edit_apart(end, word))
     })
 }
 
 /// Returns whether at most one letter is wrong, missing, added, or swapped with the next.
-fn differs_once(one: &[u8], other: &[u8]) -> bool {
+fn is_one_edit_apart(one: &[u8], other: &[u8]) -> bool {
     let same = one.iter().zip(other).take_while(|(a, b)| a == b).count();
     match (&one[same..], &other[same..]) {
         ([a, b, one @ ..], [c, d, other @ ..]) if (a, b, one) == (d, c, other) => true,
@@ -104,7 +104,7 @@ impl<K> Condition<K> {
         match self {
             Self::Offset(_) => OFFSET,
             Self::Absent => ABSENT,
-            Self::Other(..) => OTHER,
+            Self::Other(..) => OTHER_KEY_HEADER,
             Self::End(_) => END,
             Self::Part { .. } => PART,
         }
@@ -151,7 +151,7 @@ impl<K> Condition<K> {
             ABSENT => matches!(value, b"" | b"1" | b"true")
                 .then_some(Self::Absent)
                 .ok_or("quorate.if.absent needs an empty value"),
-            OTHER => split(value, b':')
+            OTHER_KEY_HEADER => split(value, b':')
                 .and_then(|(at, other)| Some(Self::Other(key(other), offset(at)?)))
                 .ok_or("quorate.if.other needs an offset and a key, such as 17:leader"),
             PART => split(value, b'/')
@@ -273,7 +273,7 @@ mod tests {
                 &["", "-1", "+1", "1 ", "0x1", "9223372036854775808"][..],
             ),
             (ABSENT, &["false", "0"]),
-            (OTHER, &["17", ":key", "key:17"]),
+            (OTHER_KEY_HEADER, &["17", ":key", "key:17"]),
             (PART, &["0/1", "2/1", "1", "1/"]),
             ("quorate.if.", &[""]),
             ("quorate.if.ofset", &["1"]),

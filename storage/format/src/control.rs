@@ -28,7 +28,7 @@ pub const FILLER: i16 = 10_060;
 
 /// The encoded tagged fields (an empty tag 10000) of a LeaderChange record that preserves consumer
 /// group membership.
-const KEEPS_MEMBERS: [u8; 4] = [1, 0x90, 0x4e, 0];
+const KEEP_MEMBERS_TAG: [u8; 4] = [1, 0x90, 0x4e, 0];
 
 /// The record that announces an epoch's leader (KIP-595, `LeaderChangeMessage`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,7 +96,7 @@ pub fn leader_change_keeping_members(
     timestamp: i64,
     change: &LeaderChange,
 ) -> Vec<u8> {
-    leader_change((base_offset, epoch), timestamp, change, &KEEPS_MEMBERS)
+    leader_change((base_offset, epoch), timestamp, change, &KEEP_MEMBERS_TAG)
 }
 
 fn leader_change(
@@ -118,7 +118,7 @@ fn leader_change(
 #[doc(hidden)]
 pub fn ends_memberships(batch: &[u8]) -> bool {
     first_value(batch, LEADER_CHANGE).is_some_and(|mut value| {
-        decode_value(LEADER_CHANGE, &mut value).is_none() || value != KEEPS_MEMBERS
+        decode_value(LEADER_CHANGE, &mut value).is_none() || value != KEEP_MEMBERS_TAG
     })
 }
 

@@ -4,7 +4,7 @@
 /// faster to checksum in pieces of this size.
 const PIECE_BYTES: usize = 256;
 
-static PIECE: Zeros = Zeros::new(PIECE_BYTES);
+static PIECE_SHIFT: ZeroRunTables = ZeroRunTables::new(PIECE_BYTES);
 
 /// Computes the CRC-32C (Castagnoli) of `bytes`, the checksum that record batches use.
 #[must_use]
@@ -16,7 +16,7 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     pieces
         .iter()
         .fold(crc_fast::crc32_iscsi(first), |crc, piece| {
-            PIECE.after(crc) ^ crc_fast::crc32_iscsi(piece)
+            PIECE_SHIFT.after(crc) ^ crc_fast::crc32_iscsi(piece)
         })
 }
 
@@ -24,9 +24,9 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
 const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// Lookup tables that advance a CRC over a fixed number of zero bytes.
-pub(crate) struct Zeros([[u32; 256]; 4]);
+pub(crate) struct ZeroRunTables([[u32; 256]; 4]);
 
-impl Zeros {
+impl ZeroRunTables {
     pub(crate) const fn new(bytes: usize) -> Self {
         let mut table = [[0; 256]; 4];
         let (mut state, mut bit) = (1 << 31, 8 * bytes + 31);

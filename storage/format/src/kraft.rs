@@ -31,7 +31,7 @@ pub fn for_kraft(
     }
     let mut records = &mut plain[BATCH_HEADER_BYTES..];
     for index in 0..info.count {
-        let settled = settle_record(records);
+        let settled = zero_timestamp_delta(records);
         records = settled.map_err(|fault| BatchError::Record { index, fault })?;
     }
     let length = i32::try_from(plain.len() - 12).expect("bounded above");
@@ -45,7 +45,7 @@ pub fn for_kraft(
 
 /// Zeroes the timestamp delta of the first record, which must be well formed, and returns the
 /// remaining records.
-fn settle_record(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
+fn zero_timestamp_delta(records: &mut [u8]) -> Result<&mut [u8], &'static str> {
     let mut rest = &*records;
     let length = take(&mut rest);
     let end = records.len() - rest.len() + usize::try_from(length).expect("checked");
@@ -90,7 +90,7 @@ mod tests {
         batch.build()
     }
 
-    fn settled(batch: &[u8]) -> Result<Vec<u8>, BatchError> {
+    fn convert_for_kraft(batch: &[u8]) -> Result<Vec<u8>, BatchError> {
         for_kraft(batch, u64::MAX, &mut Decompressor::new())
     }
 
@@ -113,7 +113,7 @@ mod tests {
         let times = [1_000, 1_001, 999, 1_700_000_000_000, i64::MAX, 1_000];
         let sent = produced(BatchBuilder::produced().idempotent(7, 3, 40), &times);
         for batch in [sent.clone(), compressed(&sent)] {
-            let plain = settled(&batch).unwrap();
+            let plain = convert_for_kraft(&batch).unwrap();
             let info = check_produced(&plain).unwrap();
             assert_eq!(info.codec, Codec::None);
             assert_eq!((info.base_timestamp, info.max_timestamp), (1_000, 1_000));
@@ -126,7 +126,7 @@ mod tests {
                 assert_eq!(record.value, Some(time.to_string().as_bytes()));
             }
             assert_eq!(found.len(), times.len());
-            assert_eq!(settled(&plain).unwrap(), plain, "settled twice");
+            assert_eq!(convert_for_kraft(&plain).unwrap(), plain, "settled twice");
         }
     }
 
@@ -168,7 +168,7 @@ mod tests {
             batch.push(record);
             let batch = batch.build();
             for batch in [compressed(&batch), batch] {
-                let told = settled(&batch).unwrap_err().to_string();
+                let told = convert_for_kraft(&batch).unwrap_err().to_string();
                 assert!(told.starts_with("record 1"), "{told}");
                 assert!(told.contains(word), "{told}");
             }
@@ -179,7 +179,10 @@ mod tests {
     fn a_damaged_batch_gets_no_new_checksum() {
         let mut batch = produced(BatchBuilder::produced(), &[1, 2]);
         *batch.last_mut().unwrap() ^= 1;
-        assert!(matches!(settled(&batch), Err(BatchError::Crc { .. })));
+        assert!(matches!(
+            convert_for_kraft(&batch),
+            Err(BatchError::Crc { .. })
+        ));
     }
 
     #[test]
@@ -187,7 +190,7 @@ mod tests {
         let value = vec![0; BATCH_BYTES_MAX];
         let mut batch = BatchBuilder::produced();
         batch.push(NewRecord::value(1, &value));
-        let error = settled(&compressed(&batch.build())).unwrap_err();
+        let error = convert_for_kraft(&compressed(&batch.build())).unwrap_err();
         assert!(matches!(error, BatchError::Decompressed(_)), "{error}");
     }
 }

@@ -70,7 +70,7 @@ pub const BLOCK: u64 = BLOCK_BYTES as u64;
 pub const MARK_SLOTS: u64 = 4;
 
 /// The placeholder base offset recorded in a preallocated segment that is not yet part of the log.
-const SPARE_BASE: Offset = Offset(-1);
+const SPARE_BASE_OFFSET: Offset = Offset(-1);
 
 /// The encoded size of a [`Mark`]. It is a full block, so that it never shares one with other data.
 pub const MARK_BYTES: usize = BLOCK_BYTES;
@@ -80,7 +80,7 @@ const VERSION: [u8; 4] = 1_u32.to_be_bytes();
 const OLD_VERSION: [u8; 4] = [0; 4];
 /// The size of the start position field, which version 0 of the [`Mark`] format lacks. In that
 /// version, all following fields are this many bytes earlier.
-const OLD_SHIFT: usize = 8;
+const START_FIELD_BYTES: usize = 8;
 const COUNTS_AT: usize = 96;
 const SUMS_AT: usize = 104;
 const CRC_AT: usize = MARK_BYTES - 4;
@@ -141,7 +141,7 @@ pub struct GroupSums {
     sectors: Vec<u8>,
     /// Whether the checksums use format version 0, which covers whole blocks instead of only the
     /// newly written bytes.
-    is_old: bool,
+    is_version_0: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -184,14 +184,14 @@ impl Mark {
     #[must_use]
     pub fn of_spare() -> Self {
         Self {
-            segment_base: SPARE_BASE,
+            segment_base: SPARE_BASE_OFFSET,
             sequence: 0,
             durable_position: 0,
-            durable_offset: SPARE_BASE,
+            durable_offset: SPARE_BASE_OFFSET,
             durable_epoch: Epoch(-1),
             start_position: 0,
             end_position: 0,
-            end_offset: SPARE_BASE,
+            end_offset: SPARE_BASE_OFFSET,
             end_epoch: Epoch(-1),
             sums: GroupSums::default(),
         }
@@ -258,7 +258,7 @@ impl Mark {
             return None;
         }
         let is_old = block[8..12] == OLD_VERSION;
-        let shift = if is_old { OLD_SHIFT } else { 0 };
+        let shift = if is_old { START_FIELD_BYTES } else { 0 };
         let durable_position = u64::from_be_bytes(array(block, 48));
         let start_position = match is_old {
             true => durable_position,
@@ -280,7 +280,7 @@ impl Mark {
             && mark.start_position <= mark.end_position
             && mark.durable_offset <= mark.end_offset
             && mark.end_position < u64::MAX / 2;
-        let is_spares = mark.sequence == 0 && mark.segment_base == SPARE_BASE;
+        let is_spares = mark.sequence == 0 && mark.segment_base == SPARE_BASE_OFFSET;
         let belongs = mark.segment_base == segment_base || is_spares;
         (belongs && ordered && mark.covers_its_group()).then_some(mark)
     }
@@ -289,7 +289,11 @@ impl Mark {
     /// end of a segment.
     #[must_use]
     pub fn slots(&self) -> u64 {
-        if self.sums.is_old { 2 } else { MARK_SLOTS }
+        if self.sums.is_version_0 {
+            2
+        } else {
+            MARK_SLOTS
+        }
     }
 
     /// Returns the file position of the write group's first block.
@@ -409,7 +413,7 @@ impl GroupSums {
     /// only the newly written bytes.
     #[doc(hidden)]
     pub fn are_of_whole_blocks(&self) -> bool {
-        self.is_old
+        self.is_version_0
     }
 
     /// Classifies chunk `index` as intact, torn or corrupt. `bytes` is the chunk as read from disk,
@@ -421,7 +425,7 @@ impl GroupSums {
     #[doc(hidden)]
     pub fn judge(&self, index: usize, bytes: &[u8], prefix: usize) -> ChunkState {
         let expected = self.chunks[index];
-        let found = ChunkSum::of(bytes, if self.is_old { 0 } else { prefix });
+        let found = ChunkSum::of(bytes, if self.is_version_0 { 0 } else { prefix });
         if found.crc == expected.crc {
             return ChunkState::Landed;
         }
@@ -451,14 +455,14 @@ impl GroupSums {
         put_counts(block, self.sectors.len(), self.blocks_per_chunk);
     }
 
-    fn decode(block: &[u8], is_old: bool) -> Option<Self> {
-        let shift = if is_old { OLD_SHIFT } else { 0 };
+    fn decode(block: &[u8], is_version_0: bool) -> Option<Self> {
+        let shift = if is_version_0 { START_FIELD_BYTES } else { 0 };
         let (counts_at, sums_at) = (COUNTS_AT - shift, SUMS_AT - shift);
         let blocks = u32::from_be_bytes(array(block, counts_at)) as usize;
         let per_chunk = u32::from_be_bytes(array(block, counts_at + 4)) as usize;
         if blocks == 0 {
             return Some(Self {
-                is_old,
+                is_version_0,
                 ..Self::default()
             });
         }
@@ -476,7 +480,7 @@ impl GroupSums {
                 })
                 .collect(),
             sectors: block[sums_end..sums_end + blocks].to_vec(),
-            is_old,
+            is_version_0,
         })
     }
 }

@@ -18,7 +18,7 @@ pub(super) struct Field {
     pub name: &'static str,
     pub kind: Kind,
     /// The first record version that includes the field.
-    pub since: i16,
+    pub min_version: i16,
     /// The tag number, if this is an optional tagged field.
     pub tag: Option<u64>,
 }
@@ -44,14 +44,17 @@ const fn field(name: &'static str, kind: Kind) -> Field {
     Field {
         name,
         kind,
-        since: 0,
+        min_version: 0,
         tag: None,
     }
 }
 
 impl Field {
     const fn since(self, since: i16) -> Self {
-        Self { since, ..self }
+        Self {
+            min_version: since,
+            ..self
+        }
     }
 
     const fn tagged(self, tag: u64) -> Self {

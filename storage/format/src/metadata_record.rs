@@ -84,7 +84,7 @@ pub fn decode_metadata_record(value: &[u8]) -> Option<MetadataRecord> {
 
 fn take_fields(bytes: &mut &[u8], fields: &[Field], version: i16) -> Option<Fields> {
     let mut found = Vec::new();
-    let there = |field: &&Field| field.since <= version;
+    let there = |field: &&Field| field.min_version <= version;
     for field in fields
         .iter()
         .filter(there)

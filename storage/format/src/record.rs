@@ -121,7 +121,9 @@ impl<'a> Records<'a> {
         *bytes = rest;
         let timestamp_delta = take_i64(bytes).ok_or("its timestamp is missing")?;
         let offset_delta = take_i32(bytes).ok_or("its offset is missing")?;
-        let is_next = self.header.may_have(self.index, offset_delta.into());
+        let is_next = self
+            .header
+            .is_valid_offset_delta(self.index, offset_delta.into());
         if !is_next || offset_delta < self.next_delta {
             return Err("its offset is not the next one");
         }

@@ -116,7 +116,7 @@ fn check_record(
     if header.base_timestamp.checked_add(timestamp_delta).is_none() {
         return Err(Fault::Malformed("its timestamp is out of range"));
     }
-    if !header.may_have(index, source.signed("its offset is missing")?) {
+    if !header.is_valid_offset_delta(index, source.signed("its offset is missing")?) {
         return Err(Fault::Malformed("its offset is not the next one"));
     }
     nullable(source, end, "its key is truncated")?;

@@ -21,18 +21,18 @@ pub struct KeyedRecord<'a> {
     /// Whether the record has a value. A keyed record without one is a tombstone.
     pub has_value: bool,
     /// The value and the headers, with their lengths.
-    rest: &'a [u8],
+    value_and_headers: &'a [u8],
 }
 
 impl<'a> KeyedRecord<'a> {
     #[must_use]
     pub fn value(&self) -> Option<&'a [u8]> {
-        take_nullable(&mut &*self.rest, "").ok()?
+        take_nullable(&mut &*self.value_and_headers, "").ok()?
     }
 
     /// Returns the names and values of the headers of a checked record. A missing value is empty.
     pub fn headers(&self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + use<'a> {
-        let mut rest = self.rest;
+        let mut rest = self.value_and_headers;
         let count = take_nullable(&mut rest, "")
             .ok()
             .and_then(|_| take_i32(&mut rest));
@@ -44,7 +44,7 @@ impl<'a> KeyedRecord<'a> {
 }
 
 /// A parsed record and its raw bytes, including the length prefix.
-struct Found<'a> {
+struct ParsedRecord<'a> {
     record: KeyedRecord<'a>,
     bytes: &'a [u8],
 }
@@ -159,7 +159,7 @@ fn take_record<'a>(
     header: &BatchHeader,
     rest: &mut &'a [u8],
     index: i32,
-) -> Result<Found<'a>, BatchError> {
+) -> Result<ParsedRecord<'a>, BatchError> {
     let all = *rest;
     let taken = take_body(rest).and_then(|body| {
         let used = all.len() - rest.len();
@@ -167,7 +167,7 @@ fn take_record<'a>(
     });
     let fault = "it is not a complete record";
     let (record, bytes) = taken.ok_or(BatchError::Record { index, fault })?;
-    Ok(Found { record, bytes })
+    Ok(ParsedRecord { record, bytes })
 }
 
 fn take_body<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
@@ -189,13 +189,13 @@ fn read<'a>(header: &BatchHeader, body: &'a [u8]) -> Option<KeyedRecord<'a>> {
             Some(key)
         }
     };
-    let rest = body;
+    let value_and_headers = body;
     let has_value = take_i32(&mut body)? >= 0;
     Some(KeyedRecord {
         offset: Offset(header.base_offset.0 + i64::from(delta)),
         key,
         has_value,
-        rest,
+        value_and_headers,
     })
 }
 

@@ -64,7 +64,7 @@ const SIZE_TAG: u64 = 10_071;
 
 /// Invalid UTF-8 bytes that are prefixed to the cluster ID in a snapshot. They make older releases
 /// reject the snapshot, instead of silently dropping its conditional-append settings or users.
-const BARRIER: [u8; 2] = [255; 2];
+const INVALID_UTF8_PREFIX: [u8; 2] = [255; 2];
 
 /// The metadata in a snapshot's first batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -189,8 +189,8 @@ pub fn snapshot_header(header: &SnapshotHeader, epoch: Epoch) -> Vec<u8> {
     let (producers, members) = header.producers.as_deref().map(split_states).unzip();
     let id = header.cluster_id.as_deref().map(str::as_bytes);
     let barrier = match members.flatten().and_then(<[u8]>::first) {
-        Some(&HAS_ACCESS) => &BARRIER[..],
-        Some(&HAS_CONDITIONS) => &BARRIER[..1],
+        Some(&HAS_ACCESS) => &INVALID_UTF8_PREFIX[..],
+        Some(&HAS_CONDITIONS) => &INVALID_UTF8_PREFIX[..1],
         _ => &[],
     };
     if id.is_some() || !barrier.is_empty() {
@@ -281,7 +281,10 @@ pub fn snapshot_footer(
 }
 
 /// Calls `see` for each tagged field in `value`.
-fn take_tags(mut value: &[u8], mut see: impl FnMut(u64, &[u8]) -> Option<()>) -> Option<()> {
+fn visit_tagged_fields(
+    mut value: &[u8],
+    mut see: impl FnMut(u64, &[u8]) -> Option<()>,
+) -> Option<()> {
     for _ in 0..take_unsigned(&mut value)? {
         let tag = take_unsigned(&mut value)?;
         let size = usize::try_from(take_unsigned(&mut value)?).ok()?;
@@ -301,11 +304,12 @@ impl SnapshotHeader {
             last_timestamp: value.get(2..)?.try_get_i64().ok()?,
             ..Self::default()
         };
-        take_tags(value.get(10..)?, |tag, field| {
+        visit_tagged_fields(value.get(10..)?, |tag, field| {
             match tag {
                 PLACE_TAG => header.place = Some(take_place(field)?),
                 CLUSTER_TAG => {
-                    let mut ids = [2, 1].map(|count| field.strip_prefix(&BARRIER[..count]));
+                    let mut ids =
+                        [2, 1].map(|count| field.strip_prefix(&INVALID_UTF8_PREFIX[..count]));
                     let id = ids.iter_mut().find_map(Option::take).unwrap_or(field);
                     if !id.is_empty() || field.is_empty() {
                         header.cluster_id = Some(str::from_utf8(id).ok()?.to_owned());
@@ -372,7 +376,7 @@ impl SnapshotFooter {
     pub fn decode(batch: &[u8]) -> Option<Self> {
         let value = first_value(batch, SNAPSHOT_FOOTER)?;
         let mut footer = Self::default();
-        take_tags(value.get(2..)?, |tag, field| {
+        visit_tagged_fields(value.get(2..)?, |tag, field| {
             if tag == INDEX_TAG {
                 let pairs = take_pairs(field)?.into_iter();
                 footer.index = pairs.map(|(offset, at)| (Offset(offset), at)).collect();

@@ -1,6 +1,6 @@
 //! Checks that a real directory's file system can hold a log, and locks it against other processes.
 
-use crate::disk::found;
+use crate::disk::none_if_not_found;
 use crate::disk::replace::is_no_room;
 use crate::segment::BLOCK_BYTES;
 use quorate_ring::AlignedBuf;
@@ -204,7 +204,7 @@ pub fn check_data_dir(dir: &Path) -> Result<DataDir, DataDirError> {
         Err(DataDirError::Io { source, .. }) if is_no_room(&source) => Ok(BLOCK_BYTES as u32),
         probed => probed,
     };
-    let removed = found(std::fs::remove_file(&path));
+    let removed = none_if_not_found(std::fs::remove_file(&path));
     let alignment = alignment?;
     removed.map_err(failed("remove the probe file"))?;
     Ok(DataDir { alignment, fs_kind })

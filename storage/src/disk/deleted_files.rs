@@ -117,7 +117,7 @@ impl DeletedFiles {
 
     /// Opens a file that is about to be unlinked, or returns `None` if it should be freed at once.
     /// `held` is the number of files that the caller has opened but not queued yet.
-    pub(crate) fn hold(&self, path: &Path, held: usize) -> Option<DeletedFile> {
+    pub(crate) fn open_before_unlink(&self, path: &Path, held: usize) -> Option<DeletedFile> {
         let bytes = path.symlink_metadata().ok()?.len();
         let count = lock(&self.files).len() + held;
         if bytes <= STEP_BYTES_MIN || count >= files_max() || self.is_space_short() {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 pub(crate) struct DirMutex {
-    held: Mutex<Vec<PathBuf>>,
+    locked_dirs: Mutex<Vec<PathBuf>>,
     released: Condvar,
 }
 
@@ -14,7 +14,7 @@ pub(crate) struct DirGuard<'a>(&'a DirMutex, &'a Path);
 impl DirMutex {
     pub(crate) const fn new() -> Self {
         Self {
-            held: Mutex::new(Vec::new()),
+            locked_dirs: Mutex::new(Vec::new()),
             released: Condvar::new(),
         }
     }
@@ -22,20 +22,22 @@ impl DirMutex {
     pub(crate) fn lock<'a>(&'a self, dir: &'a Path) -> DirGuard<'a> {
         let free = self
             .released
-            .wait_while(self.held(), |held| held.iter().any(|one| one == dir));
+            .wait_while(self.locked_dirs(), |held| held.iter().any(|one| one == dir));
         free.unwrap_or_else(PoisonError::into_inner)
             .push(dir.to_owned());
         DirGuard(self, dir)
     }
 
-    fn held(&self) -> MutexGuard<'_, Vec<PathBuf>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn locked_dirs(&self) -> MutexGuard<'_, Vec<PathBuf>> {
+        self.locked_dirs
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for DirGuard<'_> {
     fn drop(&mut self) {
-        self.0.held().retain(|one| one != self.1);
+        self.0.locked_dirs().retain(|one| one != self.1);
         self.0.released.notify_all();
     }
 }

@@ -15,7 +15,7 @@
 
 use crate::disk::dir_mutex::{DirGuard, DirMutex};
 use crate::disk::replace::{is_no_room, replace_file, write_synced};
-use crate::disk::{Disk, DiskFile, OpenMode, found, standby, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, standby, write_all};
 use crate::segment::BLOCK_BYTES;
 use std::io;
 use std::path::Path;
@@ -24,7 +24,7 @@ use std::path::Path;
 pub(crate) const RESERVE_NAME: &str = "space.reserve";
 
 /// The file that reserves disk space for the next snapshot.
-pub(crate) const SNAPSHOT_ROOM_NAME: &str = "snapshot.reserve.tmp";
+pub(crate) const SNAPSHOT_RESERVE_NAME: &str = "snapshot.reserve.tmp";
 
 /// The length of the file that reserves disk space for state files. A state file and its directory
 /// entry need up to three blocks, but copy-on-write file systems (btrfs) briefly need several times
@@ -37,11 +37,11 @@ const ALLOCATED_BYTES: u64 = 1 << 20;
 
 /// The per-directory lock that stops threads writing votes and segments from racing for the last
 /// free space.
-static ROOM: DirMutex = DirMutex::new();
+static RESERVE_LOCK: DirMutex = DirMutex::new();
 
 /// Acquires the lock on the reserved disk space of `dir`.
 pub(crate) fn lock(dir: &Path) -> DirGuard<'_> {
-    ROOM.lock(dir)
+    RESERVE_LOCK.lock(dir)
 }
 
 /// Atomically replaces the file `name`, using reserved space if the disk is full.
@@ -59,7 +59,7 @@ pub(crate) fn write_file_atomically<D: Disk>(
         write_synced(disk, temporary, content)
     }) {
         Ok(()) => {
-            standby::keep_room(disk, dir, name, content.len() as u64);
+            standby::reserve_space(disk, dir, name, content.len() as u64);
             return Ok(());
         }
         Err(error) if is_no_room(&error) => {}
@@ -72,9 +72,9 @@ pub(crate) fn write_file_atomically<D: Disk>(
     replace_file(disk, &path, |temporary| {
         // The thread that took the room may have given it back.
         let mut written = write_synced(disk, temporary, content);
-        for kept in [RESERVE_NAME, SNAPSHOT_ROOM_NAME] {
+        for kept in [RESERVE_NAME, SNAPSHOT_RESERVE_NAME] {
             let is_needed = written.as_ref().is_err_and(is_no_room);
-            if is_needed && found(disk.remove(&dir.join(kept)))?.is_some() {
+            if is_needed && none_if_not_found(disk.remove(&dir.join(kept)))?.is_some() {
                 written = write_synced(disk, temporary, content);
             }
         }
@@ -93,7 +93,7 @@ pub(crate) fn overwrite_file<D: Disk>(
     name: &str,
     content: &[u8],
 ) -> io::Result<Option<D::File>> {
-    let file = found(disk.open(&dir.join(name), OpenMode::Update))?;
+    let file = none_if_not_found(disk.open(&dir.join(name), OpenMode::Update))?;
     match &file {
         Some(file) => write_all(file, content, 0)?,
         None => write_file_atomically(disk, dir, name, content)?,
@@ -107,7 +107,7 @@ pub(crate) fn overwrite_file<D: Disk>(
 /// Returns any I/O error. After `StorageFull`, the file is as large as would fit.
 pub(crate) fn make<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
     let path = dir.join(RESERVE_NAME);
-    if found(disk.file_bytes(&path))? != Some(RESERVE_BYTES as u64) {
+    if none_if_not_found(disk.file_bytes(&path))? != Some(RESERVE_BYTES as u64) {
         write_largest(disk, &path)?;
     }
     let file = disk.open(&path, OpenMode::Update)?;
@@ -148,5 +148,5 @@ fn write<D: Disk>(disk: &D, path: &Path, bytes: usize) -> io::Result<()> {
 /// # Errors
 /// Returns any I/O error.
 pub(crate) fn release<D: Disk>(disk: &D, dir: &Path) -> io::Result<bool> {
-    Ok(found(disk.remove(&dir.join(RESERVE_NAME)))?.is_some())
+    Ok(none_if_not_found(disk.remove(&dir.join(RESERVE_NAME)))?.is_some())
 }

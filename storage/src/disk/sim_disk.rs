@@ -86,7 +86,7 @@ pub struct SimFile {
     inode: u64,
     is_direct: bool,
     /// The disk's crash count when the file was opened.
-    life: u64,
+    crash_count_at_open: u64,
 }
 
 impl SimDisk {
@@ -166,7 +166,7 @@ impl SimDisk {
     /// Sets the disk's capacity, or removes the limit. On a full disk, existing data stays but
     /// files cannot be created or extended.
     pub fn limit_room(&self, bytes: Option<u64>) {
-        self.state().faults.room = bytes;
+        self.state().faults.capacity_bytes = bytes;
     }
 
     /// Returns the bytes used, with each file rounded up to whole blocks.
@@ -174,7 +174,7 @@ impl SimDisk {
     pub fn used_room(&self) -> u64 {
         let state = self.state();
         let lens = state
-            .named()
+            .linked_inodes()
             .into_iter()
             .map(|file| state.inodes[&file].live.len());
         lens.map(|len| len.next_multiple_of(BLOCK_BYTES) as u64)
@@ -250,7 +250,7 @@ impl SimDisk {
         let mut state = self.state();
         state.crash_after = None;
         for inode in state.inodes.values_mut() {
-            inode.pending.retain(|change| change.is_done);
+            inode.pending.retain(|change| change.is_visible);
         }
     }
 
@@ -332,7 +332,7 @@ impl Disk for SimDisk {
             }
             None if creates => {
                 state.begin_change()?;
-                state.check_room(BLOCK_BYTES)?;
+                state.check_free_space(BLOCK_BYTES)?;
                 let inode = state.make_inode();
                 state.dir(&dir)?.change(DirChange::Set(name, inode));
                 inode
@@ -344,7 +344,7 @@ impl Disk for SimDisk {
             disk: self.clone(),
             inode,
             is_direct: mode.is_direct(),
-            life: state.life,
+            crash_count_at_open: state.life,
         })
     }
 
@@ -375,7 +375,7 @@ impl Disk for SimDisk {
     }
 
     fn free_bytes(&self, _: &Path) -> Option<u64> {
-        let room = self.state().faults.room?;
+        let room = self.state().faults.capacity_bytes?;
         Some(room.saturating_sub(self.used_room()))
     }
 
@@ -420,7 +420,7 @@ impl SimFile {
     /// Locks the disk state. Fails if the disk has crashed since the file was opened.
     fn state(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.disk.state();
-        if state.life != self.life {
+        if state.life != self.crash_count_at_open {
             return Err(crashed());
         }
         Ok(state)
@@ -441,8 +441,8 @@ impl SimFile {
         match fault {
             None => inode.flush(),
             Some(FlushFault::Lost) => {}
-            Some(FlushFault::InDoubt) => inode.doom(),
-            Some(FlushFault::Gone) => inode.lose(),
+            Some(FlushFault::InDoubt) => inode.mark_flush_failed(),
+            Some(FlushFault::Gone) => inode.discard_pending_writes(),
         }
         match fault {
             None | Some(FlushFault::Lost) => Ok(()),
@@ -506,7 +506,7 @@ impl DiskFile for SimFile {
             .next_multiple_of(BLOCK_BYTES);
         let growth = (at + taken).saturating_sub(allocated);
         if growth > 0 {
-            state.check_room(growth)?;
+            state.check_free_space(growth)?;
         }
         let data = Bytes::copy_from_slice(&buf[..taken]);
         let inode = state.inodes.entry(self.inode).or_default();
@@ -536,7 +536,7 @@ impl DiskFile for SimFile {
         state.check_alive()?;
         let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
         let growth = bytes.saturating_sub(state.inodes[&self.inode].live.len());
-        state.check_room(growth)
+        state.check_free_space(growth)
     }
 
     fn sync_data(&self) -> io::Result<()> {

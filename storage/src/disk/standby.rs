@@ -9,7 +9,7 @@
 //! neither this release nor an older one.
 
 use crate::disk::replace::{is_no_room, write_synced};
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::segment::BLOCK;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,10 +20,11 @@ pub(crate) const EPOCH_CHECKPOINT_NAME: &str = "leader-epoch-checkpoint";
 pub(crate) const VOTER_HOLDERS_NAME: &str = "quorate-voters";
 
 /// The files that an election or a restart replaces.
-const NAMES: [&str; 3] = [QUORUM_STATE_NAME, EPOCH_CHECKPOINT_NAME, VOTER_HOLDERS_NAME];
+const REPLACED_FILE_NAMES: [&str; 3] =
+    [QUORUM_STATE_NAME, EPOCH_CHECKPOINT_NAME, VOTER_HOLDERS_NAME];
 
 fn path_of(dir: &Path, name: &str) -> Option<PathBuf> {
-    NAMES
+    REPLACED_FILE_NAMES
         .contains(&name)
         .then(|| dir.join(format!("{name}.spare")))
 }
@@ -31,22 +32,22 @@ fn path_of(dir: &Path, name: &str) -> Option<PathBuf> {
 /// Creates the missing standby files, as far as the disk has space for them. The caller must
 /// flush the directory.
 pub(crate) fn create_all<D: Disk>(disk: &D, dir: &Path) -> io::Result<()> {
-    for name in NAMES {
+    for name in REPLACED_FILE_NAMES {
         let path = path_of(dir, name).expect("each listed file has a standby");
-        if found(disk.file_bytes(&path))?.unwrap_or(0) == 0 {
+        if none_if_not_found(disk.file_bytes(&path))?.unwrap_or(0) == 0 {
             match write_synced(disk, &path, b"\n") {
                 Err(error) if is_no_room(&error) => continue,
                 created => created?,
             }
         }
-        let bytes = found(disk.file_bytes(&dir.join(name)))?;
-        keep_room(disk, dir, name, bytes.unwrap_or(0));
+        let bytes = none_if_not_found(disk.file_bytes(&dir.join(name)))?;
+        reserve_space(disk, dir, name, bytes.unwrap_or(0));
     }
     Ok(())
 }
 
 /// Allocates space so that the file `name`, which has `bytes`, can grow on a full disk.
-pub(crate) fn keep_room<D: Disk>(disk: &D, dir: &Path, name: &str, bytes: u64) {
+pub(crate) fn reserve_space<D: Disk>(disk: &D, dir: &Path, name: &str, bytes: u64) {
     // A short file can grow within the block that it has.
     let Some(standby) = path_of(dir, name).filter(|_| bytes > BLOCK / 2) else {
         return;
@@ -81,7 +82,7 @@ pub(crate) fn replace<D: Disk>(
         file.sync_all()?;
         disk.exchange(&standby, &dir.join(name))
     };
-    match found(exchange()) {
+    match none_if_not_found(exchange()) {
         Ok(Some(())) => disk.sync_dir(dir).map(|()| true),
         Ok(None) => Ok(false),
         Err(error) if is_no_room(&error) || error.kind() == io::ErrorKind::Unsupported => Ok(false),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 const ENTRY_BYTES: usize = 8;
 
 /// The estimated bytes that one edit copies in the persistent hash map.
-const PATH_MEMORY: u64 = 4096;
+const COPIED_BYTES_PER_EDIT: u64 = 4096;
 const ENTRY_MEMORY: u64 = 64;
 
 /// The keys of one row, with their values.
@@ -92,7 +92,7 @@ impl AccessTables {
     }
 
     /// Estimates the memory not shared with the clone `earlier`.
-    pub(crate) fn memory_beside(&self, earlier: Option<&Self>) -> usize {
+    pub(crate) fn unshared_memory(&self, earlier: Option<&Self>) -> usize {
         let before = earlier.map_or(0, |earlier| earlier.memory_copied);
         // More than a whole copy is never taken.
         let copied = usize::try_from(self.memory_copied.saturating_sub(before));
@@ -111,7 +111,7 @@ impl AccessTables {
         };
         let rows = &mut self.rows[table as usize];
         let shared = rows.entry(name.into()).or_default();
-        self.memory_copied += PATH_MEMORY;
+        self.memory_copied += COPIED_BYTES_PER_EDIT;
         if Arc::strong_count(shared) > 1 {
             self.memory_copied += ENTRY_MEMORY * shared.len() as u64;
         }

@@ -10,7 +10,7 @@
 //! replicates but does not store them, so its logs are scanned in full.
 
 use crate::disk::reserve::write_file_atomically;
-use crate::disk::{Disk, found, read_file};
+use crate::disk::{Disk, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StateFileError, StorageError};
 use bytes::BufMut;
 use quorate_format::{crc32c, encode_epoch_checkpoint};
@@ -28,11 +28,11 @@ pub(crate) struct CleanShutdown {
     pub log_end_offset: Offset,
     /// The epoch of the last batch, or 0 for an empty log.
     pub epoch: Epoch,
-    /// The checksum from [`manifest`], or `None` to force a full scan at startup.
+    /// The checksum from [`directory_checksum`], or `None` to force a full scan at startup.
     pub manifest: Option<u32>,
     /// Whether the state saved at shutdown includes consumer group offsets. Release 0.2.0 omits
     /// them.
-    pub knows_groups: bool,
+    pub has_group_offsets: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -51,7 +51,7 @@ struct Json {
 ///
 /// It covers the segments' base offsets and lengths (in ascending order), the epochs, and the
 /// contents of the producer and voter files.
-pub(crate) fn manifest(
+pub(crate) fn directory_checksum(
     segments: &[(Offset, u64)],
     epochs: &[EpochStart],
     producers: &[u8],
@@ -82,7 +82,7 @@ pub(crate) fn write_clean_shutdown<D: Disk>(
         log_end_offset: marker.log_end_offset.0,
         epoch: marker.epoch.0,
         manifest: marker.manifest,
-        knows_groups: marker.knows_groups,
+        knows_groups: marker.has_group_offsets,
     };
     let mut text = serde_json::to_vec(&json).expect("numbers can be written as JSON");
     text.push(b'\n');
@@ -96,7 +96,8 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
     dir: &Path,
 ) -> Result<Option<CleanShutdown>, StateFileError> {
     let path = dir.join(CLEAN_SHUTDOWN_NAME);
-    let content = found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+    let content =
+        none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
     let Some(content) = content else {
         return Ok(None);
     };
@@ -119,13 +120,13 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
         log_end_offset: Offset(json.log_end_offset),
         epoch: Epoch(json.epoch),
         manifest: json.manifest.filter(|_| json.version == 1),
-        knows_groups: json.knows_groups,
+        has_group_offsets: json.knows_groups,
     }))
 }
 
 /// Durably removes the clean-shutdown marker file.
 pub(crate) fn remove_clean_shutdown<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
     let path = dir.join(CLEAN_SHUTDOWN_NAME);
-    found(disk.remove(&path)).during(Operation::Remove, &path)?;
+    none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
     disk.sync_dir(dir).during(Operation::FlushDir, dir)
 }

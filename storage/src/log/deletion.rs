@@ -7,7 +7,7 @@
 mod tests;
 
 use crate::disk::deleted_files::DeletedFiles;
-use crate::disk::{Disk, found};
+use crate::disk::{Disk, none_if_not_found};
 use crate::error::{Context, Operation, StorageError};
 use std::path::{Path, PathBuf};
 
@@ -22,9 +22,9 @@ pub(crate) fn delete_files<D: Disk>(
     let mut held = Vec::new();
     for path in paths {
         if let Some(queue) = &queue {
-            held.extend(queue.hold(&path, held.len()));
+            held.extend(queue.open_before_unlink(&path, held.len()));
         }
-        found(disk.remove(&path)).during(Operation::Remove, &path)?;
+        none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
     }
     disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
     if let Some(queue) = queue {

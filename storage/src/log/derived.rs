@@ -126,7 +126,7 @@ impl DerivedState {
     }
 
     /// Returns a copy-on-write clone without producers and consumer group offsets.
-    pub(crate) fn rest(&self) -> Self {
+    pub(crate) fn without_producers_and_offsets(&self) -> Self {
         // A new one would allocate.
         static NO_OFFSETS: LazyLock<GroupOffsets> = LazyLock::new(GroupOffsets::default);
         Self {
@@ -143,7 +143,7 @@ impl DerivedState {
 
     /// Estimates the memory that this state does not share with the clone `earlier`. Producers and
     /// consumer group offsets are not counted.
-    pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
+    pub(crate) fn unshared_memory(&self, earlier: &Self) -> usize {
         /// The estimated minimum memory of a map.
         const MAP_BYTES: usize = 1024;
         let of_map = |has_changed: bool, bytes| usize::from(has_changed) * (MAP_BYTES + bytes);
@@ -153,8 +153,8 @@ impl DerivedState {
                 self.refusals != earlier.refusals,
                 128 * self.refusals.count(),
             )
-            + self.group_bytes.memory_beside(&earlier.group_bytes)
-            + (self.access.as_ref()).map_or(0, |own| own.memory_beside(earlier.access.as_deref()))
+            + self.group_bytes.unshared_memory(&earlier.group_bytes)
+            + (self.access.as_ref()).map_or(0, |own| own.unshared_memory(earlier.access.as_deref()))
     }
 
     /// Returns whether the states are equal, including producer order but ignoring idle times.

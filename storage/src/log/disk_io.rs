@@ -27,7 +27,7 @@ use std::{fmt, io};
 
 /// The maximum number of retries after short or interrupted writes before the disk counts as
 /// failed.
-const REWRITES_MAX: u32 = 16;
+const WRITE_RETRIES_MAX: u32 = 16;
 
 /// The write size from which the flush is submitted as a separate step, so that the next write can
 /// run during that flush.
@@ -139,7 +139,7 @@ struct InFlight {
     ///
     /// If the counter has changed since, the link may have been broken, and the flush may have run
     /// before the writes.
-    chained: Option<u64>,
+    severed_count_at_flush: Option<u64>,
     failed: Option<io::Error>,
     times: GroupTimes,
 }
@@ -191,7 +191,7 @@ impl GroupExecutor {
             rewrite: false,
             rewrites: 0,
             cancelled: false,
-            chained: None,
+            severed_count_at_flush: None,
             failed: None,
             times: GroupTimes {
                 started: now,
@@ -311,14 +311,14 @@ impl InFlight {
         }
         if method.is_chain() {
             self.flush(ring, ops);
-            self.chained = Some(ring.counters().severed);
+            self.severed_count_at_flush = Some(ring.counters().severed);
         }
     }
 
     fn flush(&mut self, ring: &mut Ring, ops: DiskOps) {
         self.pending += 1;
         self.flushing = true;
-        self.chained = None;
+        self.severed_count_at_flush = None;
         ring.fdatasync(&self.file, ops.flush);
     }
 
@@ -337,7 +337,9 @@ impl InFlight {
             return Step::Over;
         }
         // In a chain that was cut in two the flush may have come before the writes.
-        let is_in_order = self.chained.is_none_or(|before| before == severed);
+        let is_in_order = self
+            .severed_count_at_flush
+            .is_none_or(|before| before == severed);
         if (self.flushing && is_in_order) || self.method == FlushMethod::Dsync {
             return Step::Over;
         }
@@ -380,7 +382,7 @@ impl InFlight {
     fn try_again(&mut self, error: io::Error) {
         self.rewrite = true;
         self.rewrites += 1;
-        if self.rewrites > REWRITES_MAX {
+        if self.rewrites > WRITE_RETRIES_MAX {
             self.failed = Some(error);
         }
     }

@@ -21,7 +21,7 @@
 
 use crate::disk::file_disk::FileDisk;
 use crate::disk::reserve::{overwrite_file, write_file_atomically};
-use crate::disk::{Disk, DiskFile, found};
+use crate::disk::{Disk, DiskFile, none_if_not_found};
 use crate::error::{Context, Operation, StateFileError, StorageError};
 use crate::log::segment_index::SegmentIndex;
 use crate::log::state_file::{raise_log_version, read};
@@ -34,11 +34,11 @@ pub(crate) const HISTORY_NAME: &str = "quorate-history";
 
 /// The name of an empty file whose presence means that no quorum has admitted this data directory
 /// yet.
-const NEWCOMER_NAME: &str = "quorate-newcomer";
+const UNADMITTED_MARKER_NAME: &str = "quorate-newcomer";
 
 /// The name of an empty file whose presence means that the quorum already existed when this data
 /// directory was created.
-const JOINED_NAME: &str = "quorate-joined";
+const JOINED_MARKER_NAME: &str = "quorate-joined";
 
 /// The name of an empty file whose presence means that the node was started to join an existing
 /// quorum.
@@ -114,8 +114,8 @@ fn decode(content: &[u8]) -> Result<StoredHistory, FileFormatError> {
 pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, StateFileError> {
     let is_marked = |name| read(disk, dir, name, "1", |_| Ok(())).map(|file| file.is_some());
     Ok(StoredHistory {
-        is_newcomer: is_marked(NEWCOMER_NAME)?,
-        knows_of_quorum: is_marked(JOINED_NAME)?,
+        is_newcomer: is_marked(UNADMITTED_MARKER_NAME)?,
+        knows_of_quorum: is_marked(JOINED_MARKER_NAME)?,
         is_joiner: is_marked(JOINER_NAME)?,
         name: read_name(disk, dir)?,
         ..read(disk, dir, HISTORY_NAME, "1", decode)?.unwrap_or_default()
@@ -126,7 +126,10 @@ pub fn read_history<D: Disk>(disk: &D, dir: &Path) -> Result<StoredHistory, Stat
 /// an earlier attempt may not have flushed it.
 fn mark<D: Disk>(disk: &D, dir: &Path, name: &str, is_wanted: bool) -> io::Result<()> {
     let path = dir.join(name);
-    match (found(disk.file_bytes(&path))?.is_some(), is_wanted) {
+    match (
+        none_if_not_found(disk.file_bytes(&path))?.is_some(),
+        is_wanted,
+    ) {
         (false, false) => Ok(()),
         (false, true) => write_file_atomically(disk, dir, name, &[]),
         (true, false) => disk.remove(&path).and_then(|()| disk.sync_dir(dir)),
@@ -150,7 +153,7 @@ pub fn read_first_batch<D: Disk>(disk: &D, index: &SegmentIndex) -> Option<Batch
 pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io::Result<()> {
     if write.needs_fsync {
         mark(disk, dir, JOINER_NAME, write.content.is_joiner)?;
-        mark(disk, dir, JOINED_NAME, write.content.knows_of_quorum)?;
+        mark(disk, dir, JOINED_MARKER_NAME, write.content.knows_of_quorum)?;
         if write.content.name != 0 {
             let content = encode_name(write.content.name);
             match read_name(disk, dir) {
@@ -159,7 +162,7 @@ pub fn write_history<D: Disk>(disk: &D, dir: &Path, write: &HistoryWrite) -> io:
                 _ => write_file_atomically(disk, dir, NAME_FILE, content.as_bytes())?,
             }
         }
-        mark(disk, dir, NEWCOMER_NAME, write.content.is_newcomer)?;
+        mark(disk, dir, UNADMITTED_MARKER_NAME, write.content.is_newcomer)?;
     }
     let content = encode(&write.content);
     let unflushed = overwrite_file(disk, dir, HISTORY_NAME, content.as_bytes())?;

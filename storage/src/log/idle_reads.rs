@@ -19,9 +19,9 @@ const NS_PER_BYTE_MAX: u64 = 16;
 /// counts as starved of CPU. It allows for short disk or host stalls.
 const LAG_NS_MAX: u64 = 300_000_000;
 /// How long the idle-priority thread is bypassed after it has starved.
-const REST: Duration = Duration::from_secs(10);
+const BYPASS_DURATION: Duration = Duration::from_secs(10);
 /// The number of bytes read between clock checks.
-const LOOK_BYTES: usize = 64 << 10;
+const CLOCK_CHECK_BYTES: usize = 64 << 10;
 
 /// The progress of an idle-priority read thread, shared with the event loop without locks.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct IdleReads {
     /// [`NS_PER_BYTE_MAX`] per byte. Faster reads reduce it again.
     lag_ns: AtomicU64,
     /// When `lag_ns` was last updated, in nanoseconds since `origin`.
-    counted_ns: AtomicU64,
+    lag_updated_ns: AtomicU64,
     rests_until_ns: AtomicU64,
 }
 
@@ -40,7 +40,7 @@ impl Default for IdleReads {
         Self {
             origin: Instant::now(),
             lag_ns: AtomicU64::new(0),
-            counted_ns: AtomicU64::new(0),
+            lag_updated_ns: AtomicU64::new(0),
             rests_until_ns: AtomicU64::new(0),
         }
     }
@@ -71,19 +71,21 @@ impl IdleReads {
         let mut unseen = 0;
         plan.run_with(disk, state, &mut |bytes| {
             unseen += bytes;
-            unseen < LOOK_BYTES || self.keeps_up(since, Instant::now(), std::mem::take(&mut unseen))
+            unseen < CLOCK_CHECK_BYTES
+                || self.keeps_up(since, Instant::now(), std::mem::take(&mut unseen))
         })
     }
 
     fn keeps_up(&self, since: Instant, now: Instant, bytes: usize) -> bool {
         let from = self
-            .counted_ns
+            .lag_updated_ns
             .swap(self.ns(now), Relaxed)
             .max(self.ns(since));
         let lag = self.lag_ns.load(Relaxed) + self.ns(now).saturating_sub(from);
         let mut lag = lag.saturating_sub(bytes as u64 * NS_PER_BYTE_MAX);
         if lag > LAG_NS_MAX {
-            self.rests_until_ns.store(self.ns(now + REST), Relaxed);
+            self.rests_until_ns
+                .store(self.ns(now + BYPASS_DURATION), Relaxed);
             lag = 0;
         }
         self.lag_ns.store(lag, Relaxed);

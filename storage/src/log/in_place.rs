@@ -19,7 +19,7 @@ use crate::log::index_file::IndexBuilder;
 use crate::log::known_end::KnownEnd;
 use crate::log::marks::{Marks, read_marks};
 use crate::log::scan::{ScanError, Scanner, read_blocks};
-use crate::log::spare::{STEP_BYTES_MAX, Spare};
+use crate::log::spare::{STEP_BYTES_MAX, SpareSegment};
 use crate::segment::{
     BLOCK, BLOCK_BYTES, Layout, MARK_SLOTS, SegmentFile, block_floor, segment_path,
 };
@@ -35,7 +35,7 @@ use std::sync::Arc;
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// Returns whether the disk may lack space for new files with `bytes` in total.
-pub(crate) fn may_lack_room<D: Disk>(disk: &D, dir: &Path, bytes: u64) -> bool {
+pub(crate) fn may_lack_space<D: Disk>(disk: &D, dir: &Path, bytes: u64) -> bool {
     disk.free_bytes(dir)
         .is_some_and(|free| free < bytes + FREE_BYTES_MIN)
 }
@@ -44,7 +44,7 @@ pub(crate) fn may_lack_room<D: Disk>(disk: &D, dir: &Path, bytes: u64) -> bool {
 #[derive(Debug)]
 pub(crate) struct OpenSegment<F> {
     pub base: Offset,
-    pub space: Spare<F>,
+    pub space: SpareSegment<F>,
     /// The file position where the last batch ends.
     pub position: u64,
     /// The content of the partly filled last block.
@@ -55,13 +55,17 @@ pub(crate) struct OpenSegment<F> {
 }
 
 impl<F> OpenSegment<F> {
-    pub(crate) fn empty(base: Offset, space: Spare<F>, index_interval_bytes: u64) -> Self {
+    pub(crate) fn empty(base: Offset, space: SpareSegment<F>, index_interval_bytes: u64) -> Self {
         Self {
             base,
             position: 0,
             tail: Vec::with_capacity(BLOCK_BYTES),
             sequence: 1,
-            indexes: IndexBuilder::with_room(base, index_interval_bytes, space.layout.data_bytes()),
+            indexes: IndexBuilder::with_capacity(
+                base,
+                index_interval_bytes,
+                space.layout.data_bytes(),
+            ),
             space,
         }
     }
@@ -106,7 +110,7 @@ impl InPlace {
         // Even if it fails, `fallocate` waits for the writes that a killed process left in flight.
         let _ = file.reserve_room(BLOCK);
         let mut segment = self.read_segment(file).during(Operation::Read, &path)?;
-        KnownEnd::writing(self.end.offset, self.base).write(disk, dir)?;
+        KnownEnd::for_active_segment(self.end.offset, self.base).write(disk, dir)?;
         self.mark_end(&mut segment)
             .during(Operation::Write, &path)?;
         zero_rest(&segment).during(Operation::Write, &path)?;
@@ -132,8 +136,8 @@ impl InPlace {
             .newest_mark(&file)?
             .ok_or_else(|| invalid("the active segment has no mark".to_owned()))?;
         let file = Arc::new(file);
-        let space = Spare {
-            zeros_end: file.first_unwritten().unwrap_or(layout.file_bytes()),
+        let space = SpareSegment {
+            zero_filled_end: file.first_unwritten().unwrap_or(layout.file_bytes()),
             file: Arc::clone(&file),
             layout,
         };
@@ -186,7 +190,7 @@ impl InPlace {
         };
         let mut block = AlignedBuf::zeroed(BLOCK_BYTES);
         mark.encode(self.identity, &mut block);
-        let Spare { file, layout, .. } = &segment.space;
+        let SpareSegment { file, layout, .. } = &segment.space;
         write_blocks(&**file, &block, layout.mark_position(segment.sequence))?;
         segment.sequence += 1;
         file.sync_data()
@@ -196,7 +200,7 @@ impl InPlace {
 /// Zeroes the segment after its last batch. The first part is written even if it reads as zeros,
 /// because after a failed flush the disk may hold other bytes than a read returns.
 fn zero_rest<F: DiskFile>(segment: &OpenSegment<F>) -> io::Result<()> {
-    let Spare { file, layout, .. } = &segment.space;
+    let SpareSegment { file, layout, .. } = &segment.space;
     let first = block_floor(segment.position);
     for at in (first..layout.data_bytes()).step_by(STEP_BYTES_MAX as usize) {
         let count = STEP_BYTES_MAX.min(layout.data_bytes() - at) as usize;

@@ -42,7 +42,7 @@ impl IndexBuilder {
     }
 
     /// Creates a builder that can index `bytes` of batches without reallocating.
-    pub(crate) fn with_room(base: Offset, interval: u64, bytes: u64) -> Self {
+    pub(crate) fn with_capacity(base: Offset, interval: u64, bytes: u64) -> Self {
         // A segment is at most 1 GiB and its batches larger than 60 bytes.
         let entries = (bytes / interval.max(64)) as usize + 1;
         Self {

@@ -6,17 +6,19 @@
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::{Disk, OpenMode};
 use crate::error::{Context, Operation, StorageError};
-use crate::log::clean_shutdown::{CleanShutdown, manifest, write_clean_shutdown};
+use crate::log::clean_shutdown::{CleanShutdown, directory_checksum, write_clean_shutdown};
 use crate::log::derived::StateAt;
-use crate::log::in_place::{InPlace, OpenSegment, may_lack_room};
+use crate::log::in_place::{InPlace, OpenSegment, may_lack_space};
 use crate::log::index_file::{IndexBuilder, IndexFiles};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::{RecoveryPointPlan, lengths_if_all_there};
 use crate::log::scan::{ScanError, Scanner};
-use crate::log::seal::{SealAt, Unfinished, activate, seal, unlink_behind, write_indexes};
+use crate::log::seal::{
+    SealAt, UnsealedSegment, activate, seal, unlink_segments_after, write_indexes,
+};
 use crate::log::shorten::{Replace, Trim};
-use crate::log::spare::{STEP_BYTES_MAX, Spare, SpareInProgress};
-use crate::log::state_file::{PRODUCERS_NAME, write_epoch_checkpoint, write_log_names_voters};
+use crate::log::spare::{STEP_BYTES_MAX, SpareInProgress, SpareSegment};
+use crate::log::state_file::{PRODUCERS_NAME, declare_voter_set_in_log, write_epoch_checkpoint};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
 use crate::segment::{SegmentFile, segment_path};
 use quorate_format::LogIdentity;
@@ -50,7 +52,7 @@ pub(crate) enum Kind<D: Disk> {
     /// Zero-fills the given number of additional bytes of the next segment.
     PrepareSpare(SpareInProgress<D::File>, u64),
     /// Seals the previous segment after a roll and writes its indexes.
-    FinishSegment(Unfinished<D::File>),
+    FinishSegment(UnsealedSegment<D::File>),
     /// Updates the file that records the log end.
     NoteEnd(KnownEnd),
     /// Writes a recovery checkpoint, so that the next startup need not scan older segments.
@@ -75,7 +77,7 @@ pub(crate) struct Truncate<D: Disk> {
     pub generation: Generation,
     pub index_interval_bytes: u64,
     /// The next active segment, or `None` if nothing on disk needs to be truncated.
-    pub spare: Option<Spare<D::File>>,
+    pub spare_segment: Option<SpareSegment<D::File>>,
 }
 
 #[derive(Debug)]
@@ -83,7 +85,7 @@ pub(crate) struct Close<D: Disk> {
     pub segments: Vec<Offset>,
     pub at: SealAt<D::File>,
     /// Earlier segments that still need sealing and indexing.
-    pub unfinished: Vec<Unfinished<D::File>>,
+    pub unsealed_segments: Vec<UnsealedSegment<D::File>>,
     /// Whether the writer has found no space for its next segment or for a file.
     pub is_disk_full: bool,
     /// The indexes of the active segment.
@@ -94,11 +96,11 @@ pub(crate) struct Close<D: Disk> {
     /// Whether the epoch checkpoint on disk differs from `epochs`.
     pub is_checkpoint_stale: bool,
     /// The derived state at `end_offset`, or `None` if the next startup must rebuild it.
-    pub producers: Option<StateAt>,
+    pub derived_state: Option<StateAt>,
     /// The latest batches that contain a voter set, saved for the next startup.
     pub voters: Vec<u8>,
     /// A partly preallocated segment to complete, so that the next startup can reuse it.
-    pub spare: Option<SpareInProgress<D::File>>,
+    pub spare_segment: Option<SpareInProgress<D::File>>,
 }
 
 /// A finished job, for `LogWriter::on_job_done`.
@@ -125,12 +127,12 @@ pub(crate) enum Done<D: Disk> {
         active: Option<OpenSegment<D::File>>,
         /// The truncated segment, whose indexes need rewriting. `None` if no partial segment
         /// remains.
-        unfinished: Option<Unfinished<D::File>>,
+        unfinished: Option<UnsealedSegment<D::File>>,
     },
     EpochCheckpointWritten(Vec<EpochStart>),
     NamesVoters,
     SpareStep(SpareInProgress<D::File>),
-    SpareReady(Spare<D::File>),
+    SpareReady(SpareSegment<D::File>),
     SegmentFinished,
     EndNoted,
     RecoveryPointWritten,
@@ -138,22 +140,22 @@ pub(crate) enum Done<D: Disk> {
     Replaced {
         at: OffsetAndEpoch,
         generation: Generation,
-        active: Spare<D::File>,
+        active: SpareSegment<D::File>,
     },
     Closed,
     /// The job ran out of disk space. Nothing depends on it yet, so it can be retried.
-    NoRoom(StorageError, Undone<D>),
+    NoRoom(StorageError, RetryState<D>),
 }
 
 /// The state needed to retry a job that ran out of disk space.
 #[derive(Debug)]
-pub(crate) enum Undone<D: Disk> {
+pub(crate) enum RetryState<D: Disk> {
     Trim(OffsetAndEpoch),
     /// A write of the epoch checkpoint, or of the `quorate-log` flag that declares that the log
     /// stores its voter set.
     EpochCheckpoint,
     Spare(SpareInProgress<D::File>),
-    Segment(Unfinished<D::File>),
+    Segment(UnsealedSegment<D::File>),
 }
 
 impl<D: Disk> Job<D> {
@@ -185,7 +187,7 @@ impl<D: Disk> Job<D> {
     #[must_use]
     pub fn zero_bytes(&self) -> u64 {
         match &self.kind {
-            Kind::PrepareSpare(spare, bytes) if !spare.skips_zeros => {
+            Kind::PrepareSpare(spare, bytes) if !spare.skips_zero_fill => {
                 spare.bytes_left().min(*bytes)
             }
             _ => 0,
@@ -229,20 +231,23 @@ impl<D: Disk> Job<D> {
             Kind::WriteEpochCheckpoint(epochs) => {
                 let written = write_epoch_checkpoint(disk, dir, &epochs)
                     .map(|()| Done::EpochCheckpointWritten(epochs));
-                or_undone(written, Undone::EpochCheckpoint)
+                retriable_if_disk_full(written, RetryState::EpochCheckpoint)
             }
             Kind::NameVoters(identity) => {
-                let written = write_log_names_voters(disk, dir, identity);
-                or_undone(written.map(|()| Done::NamesVoters), Undone::EpochCheckpoint)
+                let written = declare_voter_set_in_log(disk, dir, identity);
+                retriable_if_disk_full(
+                    written.map(|()| Done::NamesVoters),
+                    RetryState::EpochCheckpoint,
+                )
             }
             Kind::PrepareSpare(mut spare, bytes) => match spare.step(disk, dir, bytes) {
                 Ok(Some(ready)) => Ok(Done::SpareReady(ready)),
                 Ok(None) => Ok(Done::SpareStep(spare)),
-                Err(error) => or_undone(Err(error), Undone::Spare(spare)),
+                Err(error) => retriable_if_disk_full(Err(error), RetryState::Spare(spare)),
             },
             Kind::FinishSegment(segment) => {
                 let finished = segment.finish(disk, dir).map(|()| Done::SegmentFinished);
-                or_undone(finished, Undone::Segment(segment))
+                retriable_if_disk_full(finished, RetryState::Segment(segment))
             }
             Kind::NoteEnd(known) => known.raise(disk, dir).map(|()| Done::EndNoted),
             Kind::WriteRecoveryPoint(plan) => {
@@ -250,7 +255,7 @@ impl<D: Disk> Job<D> {
             }
             Kind::Trim(trim) => {
                 let trimmed = trim.run(disk, dir).map(|()| Done::Trimmed(trim.start));
-                or_undone(trimmed, Undone::Trim(trim.start))
+                retriable_if_disk_full(trimmed, RetryState::Trim(trim.start))
             }
             Kind::Replace(replace) => {
                 let (at, generation) = (replace.at, replace.generation);
@@ -273,13 +278,13 @@ impl<D: Disk> Job<D> {
 /// segment may still look active.
 fn roll<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<(), StorageError> {
     activate(disk, dir, base)?;
-    KnownEnd::writing(base, base).raise(disk, dir)
+    KnownEnd::for_active_segment(base, base).raise(disk, dir)
 }
 
 /// Converts an out-of-space error into a retriable result.
-fn or_undone<D: Disk>(
+fn retriable_if_disk_full<D: Disk>(
     result: Result<Done<D>, StorageError>,
-    undone: Undone<D>,
+    undone: RetryState<D>,
 ) -> Result<Done<D>, StorageError> {
     match result {
         Err(error) if error.is_no_room() => Ok(Done::NoRoom(error, undone)),
@@ -288,7 +293,9 @@ fn or_undone<D: Disk>(
 }
 
 /// Converts an out-of-space error into `None`.
-pub(crate) fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, StorageError> {
+pub(crate) fn none_if_disk_full<T>(
+    result: Result<T, StorageError>,
+) -> Result<Option<T>, StorageError> {
     match result {
         Err(error) if error.is_no_room() => Ok(None),
         result => result.map(Some),
@@ -299,7 +306,7 @@ pub(crate) fn if_room<T>(result: Result<T, StorageError>) -> Result<Option<T>, S
 /// checkpoint are rewritten later.
 impl<D: Disk> Truncate<D> {
     fn run(self, disk: &D, dir: &Path) -> Result<Done<D>, StorageError> {
-        let unfinished = match self.spare {
+        let unfinished = match self.spare_segment {
             Some(_) => self.cut(disk, dir)?,
             None => None,
         };
@@ -307,13 +314,13 @@ impl<D: Disk> Truncate<D> {
             end_offset: self.end_offset,
             generation: self.generation,
             active: self
-                .spare
+                .spare_segment
                 .map(|spare| OpenSegment::empty(self.end_offset, spare, self.index_interval_bytes)),
             unfinished,
         })
     }
 
-    fn cut(&self, disk: &D, dir: &Path) -> Result<Option<Unfinished<D::File>>, StorageError> {
+    fn cut(&self, disk: &D, dir: &Path) -> Result<Option<UnsealedSegment<D::File>>, StorageError> {
         let end = self.end_offset;
         let holder = self.segments.iter().rev().find(|base| **base <= end);
         let Some(&segment) = holder.filter(|_| end <= self.flushed_end) else {
@@ -324,12 +331,12 @@ impl<D: Disk> Truncate<D> {
             false => None,
         };
         KnownEnd::sealing(end).write(disk, dir)?;
-        unlink_behind(disk, dir, &self.segments, segment)?;
+        unlink_segments_after(disk, dir, &self.segments, segment)?;
         if let Some(segment) = &unfinished {
             segment.seal(dir)?;
         }
         activate(disk, dir, end)?;
-        KnownEnd::writing(end, end).write(disk, dir)?;
+        KnownEnd::for_active_segment(end, end).write(disk, dir)?;
         Ok(unfinished)
     }
 
@@ -339,7 +346,7 @@ impl<D: Disk> Truncate<D> {
         disk: &D,
         dir: &Path,
         segment: Offset,
-    ) -> Result<Unfinished<D::File>, StorageError> {
+    ) -> Result<UnsealedSegment<D::File>, StorageError> {
         let path = segment_path(dir, segment, SegmentFile::Log);
         let is_active = self.segments.last() == Some(&segment);
         let file = if is_active {
@@ -378,7 +385,7 @@ impl<D: Disk> Truncate<D> {
             return Err(self.not_here(dir, segment, "the offset is inside a batch"));
         }
         let position = scanner.position();
-        Ok(Unfinished {
+        Ok(UnsealedSegment {
             file,
             position,
             indexes: indexes.finish(),
@@ -397,22 +404,22 @@ impl<D: Disk> Close<D> {
     /// Seals the log and writes the clean-shutdown marker. If the disk has no space for the marker,
     /// it is skipped and the next startup scans the log.
     fn run(mut self, disk: &D, dir: &Path) -> Result<Done<D>, StorageError> {
-        if self.is_disk_full || may_lack_room(disk, dir, 0) {
+        if self.is_disk_full || may_lack_space(disk, dir, 0) {
             // Leave the segment active, because the next startup may find no space for another one.
-            KnownEnd::writing(self.end_offset, self.at.segment).write(disk, dir)?;
+            KnownEnd::for_active_segment(self.end_offset, self.at.segment).write(disk, dir)?;
             return Ok(Done::Closed);
         }
         KnownEnd::sealing(self.end_offset).write(disk, dir)?;
-        for segment in &self.unfinished {
+        for segment in &self.unsealed_segments {
             segment.seal(dir)?;
         }
         seal(disk, dir, &self.segments, &self.at)?;
-        if if_room(self.write_files(disk, dir))?.is_none() {
+        if none_if_disk_full(self.write_files(disk, dir))?.is_none() {
             return Ok(Done::Closed);
         }
         // This may be slow and only speeds up the next startup, so it comes last.
-        if let Some(spare) = self.spare.take() {
-            if_room(spare.finish(disk, dir))?;
+        if let Some(spare) = self.spare_segment.take() {
+            none_if_disk_full(spare.finish(disk, dir))?;
         }
         Ok(Done::Closed)
     }
@@ -420,11 +427,14 @@ impl<D: Disk> Close<D> {
     /// Makes the indexes and state files durable, then writes the clean-shutdown marker. If the
     /// indexes do not fit on disk, the marker records only the log end.
     fn write_files(&self, disk: &D, dir: &Path) -> Result<(), StorageError> {
-        let before = self.unfinished.iter().map(|segment| &segment.indexes);
+        let before = self
+            .unsealed_segments
+            .iter()
+            .map(|segment| &segment.indexes);
         let mut indexes = before.chain([&self.indexes]);
         let indexed = indexes.try_for_each(|indexes| write_indexes(disk, dir, indexes));
-        let manifest = match if_room(indexed)? {
-            Some(()) => if_room(self.write_manifest(disk, dir))?.flatten(),
+        let manifest = match none_if_disk_full(indexed)? {
+            Some(()) => none_if_disk_full(self.write_manifest(disk, dir))?.flatten(),
             None => None,
         };
         if self.is_checkpoint_stale {
@@ -432,7 +442,7 @@ impl<D: Disk> Close<D> {
         }
         disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
         let marker = CleanShutdown {
-            knows_groups: true,
+            has_group_offsets: true,
             log_end_offset: self.end_offset,
             epoch: self.epoch,
             manifest,
@@ -441,7 +451,7 @@ impl<D: Disk> Close<D> {
     }
 
     fn write_manifest(&self, disk: &D, dir: &Path) -> Result<Option<u32>, StorageError> {
-        let Some(producers) = &self.producers else {
+        let Some(producers) = &self.derived_state else {
             return Ok(None);
         };
         assert_eq!(producers.end, self.end_offset, "where the producers stand");
@@ -455,6 +465,7 @@ impl<D: Disk> Close<D> {
                 .during(Operation::WriteStateFile, &path)?;
         }
         let segments = lengths_if_all_there(disk, dir, &self.segments)?;
-        Ok(segments.map(|segments| manifest(&segments, &self.epochs, producers, &self.voters)))
+        Ok(segments
+            .map(|segments| directory_checksum(&segments, &self.epochs, producers, &self.voters)))
     }
 }

@@ -20,7 +20,7 @@
 //! the active segment's base offset or dashes, and a CRC-32C.
 
 use crate::disk::reserve::overwrite_file;
-use crate::disk::{Disk, DiskFile, found, read_file};
+use crate::disk::{Disk, DiskFile, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StorageError};
 use quorate_format::crc32c;
 use quorate_raft::Offset;
@@ -51,7 +51,7 @@ impl KnownEnd {
     }
 
     /// Creates the value for a log that has reached `end` and appends to the segment at `active`.
-    pub(crate) fn writing(end: Offset, active: Offset) -> Self {
+    pub(crate) fn for_active_segment(end: Offset, active: Offset) -> Self {
         Self {
             end,
             active: Some(active),
@@ -87,7 +87,7 @@ impl KnownEnd {
         let path = dir.join(KNOWN_END_NAME);
         let content = match read_file(disk, &path, BYTES_MAX) {
             Err(error) if error.kind() == io::ErrorKind::FileTooLarge => return Ok(None),
-            read => found(read).during(Operation::Read, &path)?,
+            read => none_if_not_found(read).during(Operation::Read, &path)?,
         };
         Ok(content.and_then(|content| Self::decode(&content)))
     }
@@ -125,8 +125,8 @@ mod tests {
     fn note_comes_back_and_a_damaged_one_is_none() {
         for known in [
             KnownEnd::sealing(Offset(0)),
-            KnownEnd::writing(Offset(77), Offset(12)),
-            KnownEnd::writing(Offset(i64::MAX), Offset(i64::MAX)),
+            KnownEnd::for_active_segment(Offset(77), Offset(12)),
+            KnownEnd::for_active_segment(Offset(i64::MAX), Offset(i64::MAX)),
         ] {
             let content = known.encode().into_bytes();
             assert_eq!(KnownEnd::decode(&content), Some(known));

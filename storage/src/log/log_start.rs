@@ -9,7 +9,7 @@
 //! or `replacing`, and a CRC-32C.
 
 use crate::disk::reserve::write_file_atomically;
-use crate::disk::{Disk, found, read_file};
+use crate::disk::{Disk, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StateFileError, StorageError};
 use quorate_format::crc32c;
 use quorate_raft::{Epoch, Offset, OffsetAndEpoch};
@@ -55,7 +55,8 @@ impl LogStart {
     /// Reads the `quorate-log-start` file. Returns `None` if it does not exist.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Result<Option<Self>, StateFileError> {
         let path = dir.join(LOG_START_NAME);
-        let content = found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+        let content =
+            none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
         let Some(content) = content else {
             return Ok(None);
         };

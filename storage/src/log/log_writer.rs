@@ -43,16 +43,16 @@ use crate::log::derived::StateAt;
 use crate::log::events::{Flushed, LogEvent, WriterStats};
 use crate::log::in_place::OpenSegment;
 use crate::log::job::Job;
-use crate::log::seal::Unfinished;
-use crate::log::spare::{Spare, SpareInProgress};
+use crate::log::seal::UnsealedSegment;
+use crate::log::spare::{SpareInProgress, SpareSegment};
 use crate::log::voter_sets::VoterSets;
 use crate::log::write_group::GroupIo;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use epochs::Epochs;
-use grouping::{Active, Filling, GroupBuffers};
+use grouping::{ActiveSegment, Filling, GroupBuffers};
 use maintenance::{Maintenance, MaintenanceJob};
-pub use preparation::Zeros;
-use queue::{Entry, Queue, Waiting};
+pub use preparation::ZeroFill;
+use queue::{Entry, Queue, QueuedBatch};
 use quorate_format::{BATCH_BYTES_LIMIT, BATCH_HEADER_BYTES, BatchHeader, LogIdentity};
 use quorate_raft::{Epoch, EpochStart, Generation, Offset, OffsetAndEpoch};
 use quorate_ring::AlignedBuf;
@@ -72,12 +72,12 @@ enum SpareState<D: Disk> {
     Preparing(SpareInProgress<D::File>),
     /// A preallocation job currently owns the segment.
     InFlight,
-    Ready(Spare<D::File>),
+    Ready(SpareSegment<D::File>),
 }
 
 /// A write group that has been handed to the I/O driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Sent {
+struct SubmittedGroup {
     sequence: u64,
     /// The total size of the group's batches.
     bytes: usize,
@@ -88,11 +88,11 @@ enum InFlight {
     Nothing,
     /// One write group. Once `is_flushing` is set, all of its writes have completed.
     Group {
-        group: Sent,
+        group: SubmittedGroup,
         is_flushing: bool,
     },
     /// A write group that is being flushed, and the group after it.
-    TwoGroups(Sent, Sent),
+    TwoGroups(SubmittedGroup, SubmittedGroup),
     /// A write of the epoch checkpoint or `quorate-log`. Maintenance jobs may run concurrently.
     Checkpoint,
     /// An exclusive job, which consumes the preallocated segment or changes the directory.
@@ -101,10 +101,10 @@ enum InFlight {
 
 /// An unresolved out-of-space error.
 #[derive(Debug)]
-struct NoRoom {
+struct DiskFullState {
     why: StorageError,
     /// Whether a retry has been requested or is running.
-    is_trying: bool,
+    is_retrying: bool,
     /// Whether the failed job was a trim, which must then wait for the retry like other work.
     is_of_trim: bool,
 }
@@ -128,14 +128,14 @@ pub(crate) struct WriterStart<D: Disk> {
     pub segments: Vec<Offset>,
     pub active: OpenSegment<D::File>,
     /// The previous segment, if the disk had no space for its indexes.
-    pub unfinished: Option<Unfinished<D::File>>,
+    pub unindexed_segment: Option<UnsealedSegment<D::File>>,
     pub epochs: Vec<EpochStart>,
     /// Where the log begins, and the epoch of the record before it.
     pub start: OffsetAndEpoch,
     pub end: OffsetAndEpoch,
     pub voter_sets: VoterSets,
     /// Whether `quorate-log` declares that the log stores its voter set.
-    pub names_voters: bool,
+    pub stores_voter_set: bool,
 }
 
 /// A sans-I/O state machine that appends to the log with group commit.
@@ -147,37 +147,37 @@ pub struct LogWriter<D: Disk> {
     /// Where the log begins, and the epoch of the record before it.
     start: OffsetAndEpoch,
     segments: Vec<Offset>,
-    active: Active<D>,
+    active: ActiveSegment<D>,
     spare: SpareState<D>,
     /// The previous segment, while it waits to be sealed and indexed.
-    unfinished: Option<Unfinished<D::File>>,
+    unsealed_segment: Option<UnsealedSegment<D::File>>,
 
     /// Whether the active segment's rename is still in flight. Flushed data is not reported as
     /// durable until the rename completes.
     is_renaming: bool,
     /// A group of batches that is flushed, but cannot be reported durable until its segment file
     /// has been renamed.
-    unnamed: Option<GroupIo<D>>,
+    awaiting_segment_rename: Option<GroupIo<D>>,
     epochs: Epochs,
     /// The latest voter sets, including those in unflushed batches.
     voter_sets: VoterSets,
     /// Whether `quorate-log` declares that the log stores its voter set. This must be true before a
     /// voters batch is written.
-    names_voters: bool,
+    stores_voter_set: bool,
     queue: Queue,
     in_flight: InFlight,
-    no_room: Option<NoRoom>,
+    disk_full: Option<DiskFullState>,
     flushed: OffsetAndEpoch,
     /// The end offset and epoch of the last batch that was handed to the I/O driver.
-    grouped: OffsetAndEpoch,
+    submitted_end: OffsetAndEpoch,
     appended: OffsetAndEpoch,
     generation: Generation,
     state: State,
     filling: Filling,
-    zeros: Zeros,
+    zero_fill: ZeroFill,
     buffers: GroupBuffers,
     /// The derived state to persist when the log closes.
-    producers: Option<StateAt>,
+    derived_state: Option<StateAt>,
     stats: WriterStats,
     maintenance: Maintenance,
 }
@@ -188,32 +188,32 @@ impl<D: Disk> LogWriter<D> {
         let layout = Layout::for_data(start.config.segment_bytes);
         let buffers = GroupBuffers::new(start.config.group_bytes_max);
         Self {
-            active: Active::new(start.active),
+            active: ActiveSegment::new(start.active),
             disk: start.disk,
             config: start.config,
             identity: start.identity,
             start: start.start,
             segments: start.segments,
             spare: SpareState::Preparing(SpareInProgress::new(layout, start.identity)),
-            unfinished: start.unfinished,
+            unsealed_segment: start.unindexed_segment,
 
             is_renaming: false,
-            unnamed: None,
-            epochs: Epochs::stored(start.epochs),
+            awaiting_segment_rename: None,
+            epochs: Epochs::from_stored(start.epochs),
             voter_sets: start.voter_sets,
-            names_voters: start.names_voters,
+            stores_voter_set: start.stores_voter_set,
             queue: Queue::default(),
             in_flight: InFlight::Nothing,
-            no_room: None,
+            disk_full: None,
             flushed: end,
-            grouped: end,
+            submitted_end: end,
             appended: end,
             generation: Generation(0),
             state: State::Open,
             filling: Filling::default(),
-            zeros: Zeros::Write,
+            zero_fill: ZeroFill::Write,
             buffers,
-            producers: None,
+            derived_state: None,
             stats: WriterStats::default(),
             maintenance: Maintenance::new(end.offset),
         }
@@ -278,7 +278,7 @@ impl<D: Disk> LogWriter<D> {
         self.appended = OffsetAndEpoch::new(batch.end_offset, batch.epoch);
 
         let names_voters = self.voter_sets.observe(&header, &batch.bytes);
-        self.queue.push(Entry::Batch(Waiting {
+        self.queue.push(Entry::Batch(QueuedBatch {
             names_voters,
             bytes: batch.bytes,
             header,
@@ -302,7 +302,7 @@ impl<D: Disk> LogWriter<D> {
             self.appended.offset
         );
         self.queue.drop_from(end_offset);
-        self.refill_if_cut();
+        self.refill_if_truncated();
         self.voter_sets.truncate_to(end_offset);
         self.queue.push(Entry::Truncate {
             end_offset,
@@ -327,7 +327,7 @@ impl<D: Disk> LogWriter<D> {
             return;
         }
         self.queue.clear();
-        self.refill_if_cut();
+        self.refill_if_truncated();
         self.voter_sets = VoterSets::default();
         self.maintenance.start = None;
         self.queue.push(Entry::Replace {
@@ -360,7 +360,7 @@ impl<D: Disk> LogWriter<D> {
                 "producers at {taken_at:?}, the log ends at {}",
                 self.appended.offset
             );
-            self.producers = producers;
+            self.derived_state = producers;
             self.state = State::Closing;
         }
     }
@@ -397,27 +397,27 @@ impl<D: Disk> LogWriter<D> {
     /// Returns the latest out-of-space error while the disk is full.
     #[must_use]
     pub fn why_full(&self) -> Option<&StorageError> {
-        self.no_room.as_ref().map(|no_room| &no_room.why)
+        self.disk_full.as_ref().map(|no_room| &no_room.why)
     }
 
     /// Makes the next [`Self::poll`] retry work that ran out of disk space. Call this periodically
     /// while [`Self::waits_for_room`] is true.
     pub fn try_again(&mut self) {
-        if let Some(no_room) = &mut self.no_room {
-            no_room.is_trying = true;
+        if let Some(no_room) = &mut self.disk_full {
+            no_room.is_retrying = true;
         }
     }
 
     /// Returns whether the durable log has grown past the end recorded in `quorate-end.tmp`.
     #[must_use]
     pub fn has_unnoted_end(&self) -> bool {
-        self.state == State::Open && self.flushed.offset > self.maintenance.noted_end
+        self.state == State::Open && self.flushed.offset > self.maintenance.checkpointed_end
     }
 
     /// Schedules a job that records the log end in `quorate-end.tmp`. Call this about once a second
     /// while [`Self::has_unnoted_end`] is true.
     pub fn note_end(&mut self) {
-        self.maintenance.wants_note = self.has_unnoted_end();
+        self.maintenance.wants_end_checkpoint = self.has_unnoted_end();
     }
 
     /// Returns the writer's counters since the log was opened.
@@ -452,8 +452,8 @@ impl<D: Disk> LogWriter<D> {
         self.queue.len() == 0
             && self.state == State::Open
             && self.is_prepared()
-            && self.unfinished.is_none()
-            && !maintenance.wants_note
+            && self.unsealed_segment.is_none()
+            && !maintenance.wants_end_checkpoint
             && maintenance.recovery_point.is_none()
             && maintenance.start.is_none()
     }
@@ -475,7 +475,7 @@ impl<D: Disk> LogWriter<D> {
             } if !self.is_renaming && self.is_worth_overlapping() => self.next_group(),
             _ => None,
         };
-        main.or_else(|| self.next_prepare())
+        main.or_else(|| self.next_maintenance_job())
     }
 
     /// Records that the latest write group is fully written and its flush submitted, so the next
@@ -516,7 +516,7 @@ impl<D: Disk> LogWriter<D> {
         self.stats.batches += io.end.batches;
         self.stats.bytes += group.bytes as u64;
         if self.is_renaming {
-            self.unnamed = Some(io);
+            self.awaiting_segment_rename = Some(io);
             return Ok(None);
         }
         Ok(Some(self.on_group_durable(io)))
@@ -549,13 +549,13 @@ impl<D: Disk> LogWriter<D> {
 
     /// Makes the preallocated file `spare` the active segment. The caller schedules the file's
     /// rename.
-    fn begin_next_segment(&mut self, spare: Spare<D::File>) {
+    fn begin_next_segment(&mut self, spare: SpareSegment<D::File>) {
         let is_empty = self.active.position == 0;
         let next = self.begin_active(self.flushed.offset, spare);
         let sealed = mem::replace(&mut self.active, next);
         if !is_empty {
             self.segments.push(self.active.base);
-            let before = self.unfinished.replace(Unfinished {
+            let before = self.unsealed_segment.replace(UnsealedSegment {
                 file: sealed.file,
                 position: sealed.position,
                 indexes: sealed.indexes.finish(),
@@ -565,9 +565,9 @@ impl<D: Disk> LogWriter<D> {
         }
     }
 
-    fn begin_active(&self, base: Offset, spare: Spare<D::File>) -> Active<D> {
+    fn begin_active(&self, base: Offset, spare: SpareSegment<D::File>) -> ActiveSegment<D> {
         assert_eq!(self.filling.batches(), 0, "batches for the old segment");
-        Active::new(OpenSegment::empty(
+        ActiveSegment::new(OpenSegment::empty(
             base,
             spare,
             self.config.index_interval_bytes,

@@ -124,7 +124,11 @@ pub(crate) fn damage_in_group<F: DiskFile>(
 }
 
 /// Returns whether there is a non-zero byte at or after `position`, checking at most 64 KiB.
-pub(crate) fn any_byte<F: DiskFile>(file: &F, position: u64, limit: u64) -> io::Result<bool> {
+pub(crate) fn has_nonzero_byte<F: DiskFile>(
+    file: &F,
+    position: u64,
+    limit: u64,
+) -> io::Result<bool> {
     let start = block_floor(position);
     let bytes = (limit - start).min(16 * BLOCK) as usize;
     if bytes == 0 {

@@ -25,7 +25,7 @@ const POINTS_MAX: usize = 32 * 1024;
 
 /// The minimum ratio of appended log bytes to bytes copied into in-memory checkpoints. This bounds
 /// the copying overhead.
-const LOG_PER_MEMORY: usize = 16;
+const LOG_TO_MEMORY_RATIO: usize = 16;
 
 /// The number of in-memory checkpoints at which merging stops. If they still exceed the memory
 /// limit, all of them are discarded.
@@ -44,9 +44,9 @@ pub(crate) struct Point {
     /// The consumer group offsets that changed since the previous checkpoint. `None` means deleted.
     pub group_offsets: Box<[(String, Option<CommittedOffset>)]>,
     /// The derived state other than producers and group offsets.
-    pub rest: DerivedState,
-    /// The memory used by `rest` that is not shared with the previous checkpoint.
-    rest_bytes: usize,
+    pub other_state: DerivedState,
+    /// The memory used by `other_state` that is not shared with the previous checkpoint.
+    other_state_bytes: usize,
     /// The number of log bytes since the previous checkpoint.
     log_bytes: usize,
 }
@@ -56,18 +56,21 @@ impl Point {
         let groups = self.group_offsets.iter().map(|entry @ (group, offset)| {
             size_of_val(entry) + group.len() + offset.as_ref().map_or(0, |one| one.metadata.len())
         });
-        size_of::<Self>() + self.producers.memory_bytes() + groups.sum::<usize>() + self.rest_bytes
+        size_of::<Self>()
+            + self.producers.memory_bytes()
+            + groups.sum::<usize>()
+            + self.other_state_bytes
     }
 
     /// Returns this checkpoint merged with its predecessor `earlier`.
-    fn after(&self, earlier: &Self) -> Self {
+    fn merged_with(&self, earlier: &Self) -> Self {
         let mut group_offsets: BTreeMap<_, _> = earlier.group_offsets.iter().cloned().collect();
         group_offsets.extend(self.group_offsets.iter().cloned());
         Self {
             group_offsets: group_offsets.into_iter().collect(),
-            producers: self.producers.after(&earlier.producers),
-            rest: self.rest.clone(),
-            rest_bytes: self.rest_bytes.max(earlier.rest_bytes),
+            producers: self.producers.merged_with(&earlier.producers),
+            other_state: self.other_state.clone(),
+            other_state_bytes: self.other_state_bytes.max(earlier.other_state_bytes),
             log_bytes: self.log_bytes + earlier.log_bytes,
             ..*self
         }
@@ -205,16 +208,16 @@ impl Outline {
             timed_from: self.timed_from,
             producers: state.producers.changes_from(from),
             group_offsets: group_offsets.collect(),
-            rest: state.rest(),
-            rest_bytes: last.map_or(0, |last| state.memory_beside(&last.rest)),
+            other_state: state.without_producers_and_offsets(),
+            other_state_bytes: last.map_or(0, |last| state.unshared_memory(&last.other_state)),
             log_bytes: std::mem::take(&mut self.open_bytes),
         };
         let copied = point.memory_bytes() - size_of::<Point>();
-        self.due_bytes = self.interval.max(copied * LOG_PER_MEMORY);
+        self.due_bytes = self.interval.max(copied * LOG_TO_MEMORY_RATIO);
         self.insert(self.points.len(), point);
         while self.memory_bytes > MEMORY_BYTES_MAX || self.points.len() > POINTS_MAX {
             match self.points.len() > POINTS_MIN {
-                true => self.thin(),
+                true => self.merge_adjacent(),
                 false => self.restart(self.end),
             }
         }
@@ -222,7 +225,7 @@ impl Outline {
 
     /// Saves memory by merging two adjacent checkpoints. It picks a pair that covers no more log
     /// bytes than the average pair.
-    fn thin(&mut self) {
+    fn merge_adjacent(&mut self) {
         let pairs = self.points.len() - 1;
         let average = 2 * self.log_bytes / pairs;
         let is_close =
@@ -230,7 +233,7 @@ impl Outline {
         let mut places = (self.cursor..pairs).chain(0..pairs);
         let at = places.find(is_close).expect("not all exceed the average");
         let (earlier, later) = (self.remove(at), self.remove(at));
-        self.insert(at, later.after(&earlier));
+        self.insert(at, later.merged_with(&earlier));
         self.cursor = at + 1;
     }
 

@@ -25,7 +25,7 @@ pub const BATCHES_KEPT: usize = 5;
 
 /// The maximum number of past sequence numbers that are recognized as duplicates. It is half the
 /// sequence space, so wraparound cannot make a future number look like a past one.
-const KNOWN_MAX: i64 = 1 << 30;
+const DUPLICATE_WINDOW: i64 = 1 << 30;
 
 /// The null index that terminates the linked list of slots.
 const NIL: u32 = u32::MAX;
@@ -81,7 +81,7 @@ impl ProducerBatch {
 
     /// Returns the number of records in the batch.
     fn count(&self) -> i64 {
-        i64::from(steps(self.first_sequence, self.last_sequence)) + 1
+        i64::from(sequence_distance(self.first_sequence, self.last_sequence)) + 1
     }
 }
 
@@ -92,7 +92,7 @@ pub fn sequence_after(sequence: i32, count: i32) -> i32 {
 }
 
 /// Returns the forward distance from `from` to `to`, modulo 2^31.
-fn steps(from: i32, to: i32) -> i32 {
+fn sequence_distance(from: i32, to: i32) -> i32 {
     to.wrapping_sub(from) & i32::MAX
 }
 
@@ -153,15 +153,15 @@ impl SequenceError {
 
 /// The sequence range and base offset of a producer's recent batch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Kept {
+struct RecentBatch {
     first: i32,
     last: i32,
     base: Offset,
 }
 
-impl Kept {
+impl RecentBatch {
     fn end(&self) -> Offset {
-        Offset(self.base.0 + i64::from(steps(self.first, self.last)) + 1)
+        Offset(self.base.0 + i64::from(sequence_distance(self.first, self.last)) + 1)
     }
 }
 
@@ -170,13 +170,13 @@ impl Kept {
 struct Producer {
     id: i64,
     epoch: i16,
-    /// The most recent batches, oldest first. Only `kept_count` entries are valid.
-    kept: [Kept; BATCHES_KEPT],
-    /// The number of valid entries in `kept`, from 1 to [`BATCHES_KEPT`].
-    kept_count: usize,
+    /// The most recent batches, oldest first. Only `recent_count` entries are valid.
+    recent: [RecentBatch; BATCHES_KEPT],
+    /// The number of valid entries in `recent`, from 1 to [`BATCHES_KEPT`].
+    recent_count: usize,
     /// How many of the producer's most recent sequence numbers are known to be in the log without a
-    /// gap. Counts only the current producer epoch, and is capped at [`KNOWN_MAX`].
-    known: i64,
+    /// gap. Counts only the current producer epoch, and is capped at [`DUPLICATE_WINDOW`].
+    known_sequences: i64,
 }
 
 impl Producer {
@@ -184,39 +184,39 @@ impl Producer {
         let mut producer = Self {
             id: batch.producer_id,
             epoch: batch.producer_epoch,
-            kept: [Kept::default(); BATCHES_KEPT],
-            kept_count: 0,
-            known: 0,
+            recent: [RecentBatch::default(); BATCHES_KEPT],
+            recent_count: 0,
+            known_sequences: 0,
         };
         producer.add(batch, base);
         producer
     }
 
     fn add(&mut self, batch: &ProducerBatch, base: Offset) {
-        if self.kept_count == BATCHES_KEPT {
-            self.kept.rotate_left(1);
-            self.kept_count -= 1;
+        if self.recent_count == BATCHES_KEPT {
+            self.recent.rotate_left(1);
+            self.recent_count -= 1;
         }
-        self.kept[self.kept_count] = Kept {
+        self.recent[self.recent_count] = RecentBatch {
             first: batch.first_sequence,
             last: batch.last_sequence,
             base,
         };
-        self.kept_count += 1;
-        self.known = (self.known + batch.count()).min(KNOWN_MAX);
+        self.recent_count += 1;
+        self.known_sequences = (self.known_sequences + batch.count()).min(DUPLICATE_WINDOW);
     }
 
-    fn kept(&self) -> &[Kept] {
-        &self.kept[..self.kept_count]
+    fn recent_batches(&self) -> &[RecentBatch] {
+        &self.recent[..self.recent_count]
     }
 
     /// Returns the base offset of the producer's last batch.
     fn last_base(&self) -> Offset {
-        self.kept[self.kept_count - 1].base
+        self.recent[self.recent_count - 1].base
     }
 
     fn next_sequence(&self) -> i32 {
-        sequence_after(self.kept[self.kept_count - 1].last, 1)
+        sequence_after(self.recent[self.recent_count - 1].last, 1)
     }
 
     /// Returns whether `batch` has the same epoch and the next sequence number.
@@ -235,7 +235,7 @@ impl Producer {
             });
         }
         if found > self.epoch {
-            return must_begin(batch);
+            return check_first_sequence(batch);
         }
         if self.continues(batch) {
             return Ok(SequenceCheck::Next);
@@ -249,27 +249,28 @@ impl Producer {
 
     /// Locates `batch` in the log if it is certain to be a duplicate.
     fn find(&self, batch: &ProducerBatch) -> Option<SequenceCheck> {
-        let same =
-            |kept: &&Kept| (kept.first, kept.last) == (batch.first_sequence, batch.last_sequence);
-        if let Some(kept) = self.kept().iter().find(same) {
+        let same = |kept: &&RecentBatch| {
+            (kept.first, kept.last) == (batch.first_sequence, batch.last_sequence)
+        };
+        if let Some(kept) = self.recent_batches().iter().find(same) {
             return Some(SequenceCheck::Duplicate {
                 base_offset: kept.base,
                 end_offset: kept.end(),
             });
         }
-        let last = self.kept[self.kept_count - 1].last;
+        let last = self.recent[self.recent_count - 1].last;
         // The batch must lie within the known run and end before the oldest kept batch.
-        let back = i64::from(steps(batch.first_sequence, last)) + 1;
-        let kept_back = i64::from(steps(self.kept[0].first, last)) + 1;
-        let is_older = back <= self.known && back - batch.count() >= kept_back;
+        let back = i64::from(sequence_distance(batch.first_sequence, last)) + 1;
+        let kept_back = i64::from(sequence_distance(self.recent[0].first, last)) + 1;
+        let is_older = back <= self.known_sequences && back - batch.count() >= kept_back;
         is_older.then_some(SequenceCheck::Older {
-            below: self.kept[0].base,
+            below: self.recent[0].base,
         })
     }
 }
 
 /// Checks that the first batch of a new producer or epoch starts at sequence 0.
-fn must_begin(batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
+fn check_first_sequence(batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
     if batch.first_sequence == 0 {
         return Ok(SequenceCheck::Next);
     }
@@ -285,7 +286,7 @@ fn must_begin(batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
 struct Slot {
     producer: Producer,
     /// When this replica observed the producer's last batch.
-    seen: Instant,
+    last_seen: Instant,
     older: u32,
     newer: u32,
 }
@@ -301,7 +302,7 @@ pub struct Producers {
     newest: u32,
     /// An exclusive upper bound on the base offsets of evicted producers' batches, or 0 if none was
     /// evicted. Files store only whether it is 0, so it may be higher after a restart.
-    forgotten_below: Offset,
+    evicted_below: Offset,
 }
 
 impl Producers {
@@ -323,7 +324,7 @@ impl Producers {
             by_id: HashMap::new(),
             oldest: NIL,
             newest: NIL,
-            forgotten_below: log_start,
+            evicted_below: log_start,
         }
     }
 
@@ -346,7 +347,7 @@ impl Producers {
     /// Returns whether every producer with a batch at or after `offset` is still tracked.
     #[must_use]
     pub fn remembers_from(&self, offset: Offset) -> bool {
-        self.forgotten_below <= offset
+        self.evicted_below <= offset
     }
 
     fn has_forgotten(&self) -> bool {
@@ -373,7 +374,7 @@ impl Producers {
         match self.by_id.get(&batch.producer_id) {
             Some(&index) => self.slots[index as usize].producer.check(batch),
             None if self.has_forgotten() => Ok(SequenceCheck::Next),
-            None => must_begin(batch),
+            None => check_first_sequence(batch),
         }
     }
 
@@ -400,13 +401,13 @@ impl Producers {
             }
             None => self.insert(Producer::new(&batch, base)),
         };
-        self.slots[index as usize].seen = now;
+        self.slots[index as usize].last_seen = now;
         self.link_newest(index);
     }
 
     /// Restarts all idle timers at `now`, for state that was rebuilt without a clock.
     pub fn seen_all(&mut self, now: Instant) {
-        self.slots.iter_mut().for_each(|slot| slot.seen = now);
+        self.slots.iter_mut().for_each(|slot| slot.last_seen = now);
     }
 
     /// Returns whether the tables are equal, including order but ignoring idle times.
@@ -427,7 +428,7 @@ impl Producers {
     /// Evicts expired producers from the old end of the LRU list.
     fn expire(&mut self, now: Instant) {
         while let Some(slot) = self.slots.get(self.oldest as usize)
-            && now.ms_since(slot.seen) > self.limits.expiration_ms
+            && now.ms_since(slot.last_seen) > self.limits.expiration_ms
         {
             self.forget_oldest();
         }
@@ -442,7 +443,7 @@ impl Producers {
         self.by_id.insert(producer.id, index);
         self.slots.push(Slot {
             producer,
-            seen: Instant(0),
+            last_seen: Instant(0),
             older: NIL,
             newer: NIL,
         });
@@ -454,7 +455,7 @@ impl Producers {
         self.unlink(index);
         let gone = self.slots.swap_remove(index as usize);
         self.by_id.remove(&gone.producer.id);
-        self.forgotten_below = self.forgotten_below.max(gone.producer.last_base() + 1);
+        self.evicted_below = self.evicted_below.max(gone.producer.last_base() + 1);
         // The last slot has moved into the gap.
         let Some(moved) = self.slots.get(index as usize) else {
             return;

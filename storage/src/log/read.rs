@@ -6,7 +6,7 @@ use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::log::index_file::find_entry;
 use crate::log::read_buffer::ReadBuffer;
 use crate::log::read_history::ReadHistory;
-use crate::log::scan::{ScanError, Scanned, Scanner, WINDOW_BYTES};
+use crate::log::scan::{ScanError, ScannedBatch, Scanner, WINDOW_BYTES};
 use crate::segment::{BLOCK_BYTES, SegmentFile, segment_path};
 use bytes::Bytes;
 use quorate_format::BatchHeader;
@@ -17,7 +17,7 @@ use std::path::PathBuf;
 
 /// Extra bytes read so that one disk read usually suffices. They cover block alignment, the
 /// distance from the index entry, and the following batch's header.
-const BESIDE_BYTES: usize = 4 * BLOCK_BYTES;
+const EXTRA_READ_BYTES: usize = 4 * BLOCK_BYTES;
 
 /// The size from which a read may bypass the page cache. Smaller reads need the kernel's
 /// read-ahead.
@@ -52,7 +52,7 @@ pub struct ReadPlan {
     pub(crate) below: Offset,
     pub(crate) max_bytes: usize,
     /// A follow-up read in the next segment, used if this segment yields less than `max_bytes`.
-    pub(crate) then: Option<Box<ReadPlan>>,
+    pub(crate) next_segment_read: Option<Box<ReadPlan>>,
     pub(crate) reader: Reader,
 }
 
@@ -134,11 +134,15 @@ impl ReadPlan {
         state: &mut ReadState,
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Bytes, ReadError> {
-        let there = self.bytes_left() + self.then.as_deref().map_or(0, Self::bytes_left);
+        let there = self.bytes_left()
+            + self
+                .next_segment_read
+                .as_deref()
+                .map_or(0, Self::bytes_left);
         let mut buffer = ReadBuffer::new(there.min(self.max_bytes as u64) as usize);
         let out = &mut buffer.bytes;
         let next = self.read_segment(disk, state, out, go_on)?;
-        if let Some(then) = &self.then
+        if let Some(then) = &self.next_segment_read
             && then.from == next
             && out.len() < self.max_bytes
         {
@@ -178,7 +182,9 @@ impl ReadPlan {
         let path = self.path();
         let file = match disk.open(&path, mode) {
             Ok(file) => file,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(self.gone()),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                return Err(self.segment_gone_error());
+            }
             Err(error) => return Err(StorageError::new(Operation::Open, &path, 0, error).into()),
         };
         let window = state.window.take();
@@ -186,16 +192,16 @@ impl ReadPlan {
         // An fsync may have to wait for one read, so each is short.
         let step = self
             .max_bytes
-            .saturating_add(BESIDE_BYTES)
+            .saturating_add(EXTRA_READ_BYTES)
             .min(WINDOW_BYTES);
         let scanner = Scanner::reusing(window, &file, 0, self.end_position, step);
         let mut scanner = scanner.during(Operation::Read, &path)?;
-        scanner.set_step(step);
+        scanner.set_read_size(step);
         let first = self.find_start(disk, &mut scanner);
         // The look-up may have shortened the step.
-        scanner.set_step(step);
+        scanner.set_read_size(step);
         let next = self.copy_batches(&mut scanner, first, out, go_on);
-        let window = scanner.into_window();
+        let window = scanner.into_buffer();
         state.window = (window.len() <= LARGE_WINDOW_BYTES).then_some(window);
         next.inspect(|next| state.history.add(self.base, *next))
     }
@@ -209,10 +215,10 @@ impl ReadPlan {
         out: &mut Vec<u8>,
         go_on: &mut impl FnMut(usize) -> bool,
     ) -> Result<Offset, ReadError> {
-        while next < self.below && (out.is_empty() || self.has_room(scanner, out.len())) {
+        while next < self.below && (out.is_empty() || self.batch_fits(scanner, out.len())) {
             let batch = match self.next_batch(scanner, next) {
                 Ok(Some(batch)) if batch.header.end_offset() <= self.below => batch,
-                Ok(None) if next <= self.from => return Err(self.gone()),
+                Ok(None) if next <= self.from => return Err(self.segment_gone_error()),
                 Err(error) if out.is_empty() => return Err(error),
                 // The batches before a fault are sound. The next read begins at the fault.
                 _ => break,
@@ -229,7 +235,7 @@ impl ReadPlan {
     }
 
     /// Returns whether the next batch fits after `taken` bytes. Only its header is read.
-    fn has_room<F: DiskFile>(&self, scanner: &mut Scanner<&F>, taken: usize) -> bool {
+    fn batch_fits<F: DiskFile>(&self, scanner: &mut Scanner<&F>, taken: usize) -> bool {
         let room = self.max_bytes.saturating_sub(taken);
         room > 0 && matches!(scanner.peek(), Ok(Some(header)) if header.size <= room)
     }
@@ -239,14 +245,14 @@ impl ReadPlan {
         &self,
         scanner: &'a mut Scanner<&F>,
         next: Offset,
-    ) -> Result<Option<Scanned<'a>>, ReadError> {
+    ) -> Result<Option<ScannedBatch<'a>>, ReadError> {
         let position = scanner.position();
         let batch = match scanner.next() {
             Ok(batch) => batch,
             Err(error) => return Err(self.fault(error, position, next)),
         };
         if let Some(batch) = &batch {
-            self.check_place(&batch.header, next)
+            self.check_offset_and_epoch(&batch.header, next)
                 .map_err(|fault| self.corrupt(position, next, fault))?;
         }
         Ok(batch)
@@ -281,7 +287,7 @@ impl ReadPlan {
         let header = match scanner.next() {
             // A long read also fails at a bad block far after the entry.
             Err(ScanError::Io(_)) => {
-                scanner.set_step(BESIDE_BYTES);
+                scanner.set_read_size(EXTRA_READ_BYTES);
                 scanner.next().ok()??.header
             }
             batch => batch.ok()??.header,
@@ -290,7 +296,11 @@ impl ReadPlan {
     }
 
     /// Checks a batch's base offset and epoch, which its CRC does not cover.
-    pub(crate) fn check_place(&self, header: &BatchHeader, next: Offset) -> Result<(), ReadFault> {
+    pub(crate) fn check_offset_and_epoch(
+        &self,
+        header: &BatchHeader,
+        next: Offset,
+    ) -> Result<(), ReadFault> {
         if header.base_offset != next {
             let found = header.base_offset;
             return Err(ReadFault::Offset { found });
@@ -306,7 +316,7 @@ impl ReadPlan {
         }
     }
 
-    fn gone(&self) -> ReadError {
+    fn segment_gone_error(&self) -> ReadError {
         ReadError::Gone {
             segment: self.path(),
             offset: self.from,
@@ -325,7 +335,9 @@ impl ReadPlan {
     fn fault(&self, error: ScanError, position: u64, offset: Offset) -> ReadError {
         match error {
             // The file became shorter under the read: it was cut.
-            ScanError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof => self.gone(),
+            ScanError::Io(source) if source.kind() == io::ErrorKind::UnexpectedEof => {
+                self.segment_gone_error()
+            }
             ScanError::Io(source) => {
                 StorageError::new(Operation::Read, &self.path(), position, source).into()
             }

@@ -25,7 +25,7 @@
 //! 128 bytes of log per producer.
 
 use crate::disk::reserve::write_file_atomically;
-use crate::disk::{Disk, found, read_file};
+use crate::disk::{Disk, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::derived::{PRODUCERS_FILE_BYTES_MAX, StateAt};
 use crate::segment::{SegmentFile, segment_path};
@@ -132,7 +132,7 @@ impl RecoveryPoint {
     /// Reads the recovery checkpoint. Returns `None` if it is missing or corrupt, in which case
     /// recovery scans the whole log.
     pub(crate) fn read<D: Disk>(disk: &D, dir: &Path) -> Option<Self> {
-        let content = found(read_file(disk, &dir.join(RECOVERY_POINT_NAME), BYTES_MAX));
+        let content = none_if_not_found(read_file(disk, &dir.join(RECOVERY_POINT_NAME), BYTES_MAX));
         Self::decode(&content.ok()??)
     }
 }

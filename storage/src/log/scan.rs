@@ -27,7 +27,7 @@ pub(crate) enum ScanError {
 
 /// A validated batch and its file position.
 #[derive(Debug)]
-pub(crate) struct Scanned<'a> {
+pub(crate) struct ScannedBatch<'a> {
     pub position: u64,
     pub header: BatchHeader,
     pub bytes: &'a [u8],
@@ -44,7 +44,7 @@ pub(crate) struct Scanner<R> {
     window_start: u64,
     window_filled: usize,
     /// The maximum size of a single read.
-    step: usize,
+    read_bytes_max: usize,
     /// A memory map that, if present, is used instead of `window`.
     map: Option<Mapped>,
     maps: bool,
@@ -53,11 +53,16 @@ pub(crate) struct Scanner<R> {
 impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     /// Creates a scanner from `position` to `limit` or the end of the file, whichever comes first.
     pub(crate) fn new(file: R, position: u64, limit: u64) -> io::Result<Self> {
-        Self::of_some(file, position, limit, WINDOW_BYTES)
+        Self::with_size_hint(file, position, limit, WINDOW_BYTES)
     }
 
     /// Creates a scanner whose buffer is sized for reading about `bytes`.
-    pub(crate) fn of_some(file: R, position: u64, limit: u64, bytes: usize) -> io::Result<Self> {
+    pub(crate) fn with_size_hint(
+        file: R,
+        position: u64,
+        limit: u64,
+        bytes: usize,
+    ) -> io::Result<Self> {
         Self::reusing(AlignedBuf::zeroed(0), file, position, limit, bytes)
     }
 
@@ -82,15 +87,15 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             window,
             window_start: 0,
             window_filled: 0,
-            step: usize::MAX,
+            read_bytes_max: usize::MAX,
             map: None,
             maps: false,
         })
     }
 
     /// Limits each disk read to `bytes`, rounded up to whole blocks.
-    pub(crate) fn set_step(&mut self, bytes: usize) {
-        self.step = bytes.max(1).next_multiple_of(BLOCK_BYTES);
+    pub(crate) fn set_read_size(&mut self, bytes: usize) {
+        self.read_bytes_max = bytes.max(1).next_multiple_of(BLOCK_BYTES);
     }
 
     /// Continues with the batch at `position`.
@@ -99,7 +104,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     }
 
     /// Returns the read buffer for reuse.
-    pub(crate) fn into_window(self) -> AlignedBuf {
+    pub(crate) fn into_buffer(self) -> AlignedBuf {
         self.window
     }
 
@@ -148,7 +153,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
     ///
     /// # Errors
     /// Returns `Fault`, without advancing, if the batch is incomplete or corrupt.
-    pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+    pub(crate) fn next(&mut self) -> Result<Option<ScannedBatch<'_>>, ScanError> {
         let Some(header) = self.peek()? else {
             return Ok(None);
         };
@@ -158,7 +163,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         header.check_whole(bytes).map_err(ScanError::Fault)?;
         let position = self.position;
         self.position += size as u64;
-        Ok(Some(Scanned {
+        Ok(Some(ScannedBatch {
             position,
             header,
             bytes,
@@ -211,7 +216,7 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
         while self.window_filled < (self.position - start) as usize + count {
             let at = start + self.window_filled as u64;
             let free = &mut self.window[self.window_filled..];
-            let step = free.len().min(self.step);
+            let step = free.len().min(self.read_bytes_max);
             // Not up to the end of the file: a segment that is sealed meanwhile ends at the limit.
             let wanted = (self.limit - at).min(step as u64) as usize;
             read_blocks(&*self.file, &mut free[..step], at, wanted)?;

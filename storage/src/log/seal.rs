@@ -19,7 +19,7 @@
 
 use crate::disk::replace::is_no_room;
 use crate::disk::reserve::{self, RESERVE_NAME};
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::index_file::IndexFiles;
 use crate::segment::{SPARE_NAME, SegmentFile, segment_path};
@@ -46,7 +46,7 @@ pub(crate) fn seal<D: Disk>(
     segments: &[Offset],
     at: &SealAt<D::File>,
 ) -> Result<(), StorageError> {
-    unlink_behind(disk, dir, segments, at.segment)?;
+    unlink_segments_after(disk, dir, segments, at.segment)?;
     let path = segment_path(dir, at.segment, SegmentFile::Log);
     let file = match &at.file {
         Some(file) => Arc::clone(file),
@@ -55,13 +55,17 @@ pub(crate) fn seal<D: Disk>(
             Arc::new(opened.during(Operation::Open, &path)?)
         }
     };
-    cut(&*file, &path, at.position)?;
+    truncate_file(&*file, &path, at.position)?;
     // Always flush, because an earlier attempt may have crashed after truncating.
     file.sync_all().during(Operation::Flush, &path)
 }
 
 /// Truncates a segment file to `position`. The caller must flush the file to make that durable.
-pub(crate) fn cut<F: DiskFile>(file: &F, path: &Path, position: u64) -> Result<(), StorageError> {
+pub(crate) fn truncate_file<F: DiskFile>(
+    file: &F,
+    path: &Path,
+    position: u64,
+) -> Result<(), StorageError> {
     let bytes = file.len().during(Operation::Read, path)?;
     assert!(position <= bytes, "{position} of {bytes}");
     if bytes == position {
@@ -73,7 +77,7 @@ pub(crate) fn cut<F: DiskFile>(file: &F, path: &Path, position: u64) -> Result<(
 
 /// A segment that is no longer active but still needs sealing and indexing.
 #[derive(Debug)]
-pub(crate) struct Unfinished<F> {
+pub(crate) struct UnsealedSegment<F> {
     pub file: Arc<F>,
     /// The file position where the last batch ends.
     pub position: u64,
@@ -81,11 +85,11 @@ pub(crate) struct Unfinished<F> {
     pub indexes: IndexFiles,
 }
 
-impl<F: DiskFile> Unfinished<F> {
+impl<F: DiskFile> UnsealedSegment<F> {
     /// Durably truncates the segment to its last batch.
     pub(crate) fn seal(&self, dir: &Path) -> Result<(), StorageError> {
         let path = segment_path(dir, self.indexes.base, SegmentFile::Log);
-        cut(&*self.file, &path, self.position)?;
+        truncate_file(&*self.file, &path, self.position)?;
         self.file.sync_all().during(Operation::Flush, &path)
     }
 
@@ -102,7 +106,7 @@ impl<F: DiskFile> Unfinished<F> {
 
 /// Removes the segments after `last`, highest first. Each removal is flushed, because reordered
 /// removals could leave a gap that looks like data loss.
-pub(crate) fn unlink_behind<D: Disk>(
+pub(crate) fn unlink_segments_after<D: Disk>(
     disk: &D,
     dir: &Path,
     segments: &[Offset],
@@ -116,7 +120,7 @@ pub(crate) fn unlink_behind<D: Disk>(
             SegmentFile::Log,
         ] {
             let path = segment_path(dir, *base, file);
-            found(disk.remove(&path)).during(Operation::Remove, &path)?;
+            none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         }
         disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
     }

@@ -35,7 +35,7 @@ pub struct SegmentIndex {
     /// The total data size of all segments.
     bytes: u64,
     /// The base offset of each truncated segment, with an upper bound on the bytes that it lost.
-    cuts: Vec<(Offset, u64)>,
+    truncations: Vec<(Offset, u64)>,
     /// The record ages loaded at startup, held until the replica takes them.
     pub(crate) ages: Ages,
 }
@@ -100,7 +100,7 @@ impl SegmentIndex {
             bytes: bytes_of(&segments),
             segments,
             epochs,
-            cuts: Vec::new(),
+            truncations: Vec::new(),
             ages: Ages::default(),
         }
     }
@@ -134,7 +134,7 @@ impl SegmentIndex {
 
     fn on_trimmed(&mut self, start: Offset) {
         self.segments.retain(|segment| segment.base >= start);
-        self.cuts.retain(|(base, _)| *base >= start);
+        self.truncations.retain(|(base, _)| *base >= start);
         self.bytes = bytes_of(&self.segments);
         self.epochs = epochs_from(&self.epochs, start, self.flushed_end);
         self.log_start = start;
@@ -153,7 +153,7 @@ impl SegmentIndex {
         }
         if let Some(segment) = self.segments.last_mut() {
             // After a truncation in place, the next group reveals the segment's exact size.
-            self.cuts.pop_if(|(base, _)| *base == segment.base);
+            self.truncations.pop_if(|(base, _)| *base == segment.base);
             self.bytes = self.bytes - segment.end_position + located.end_position;
             segment.add(located.base_offset, located.position, located.end_position);
         }
@@ -171,11 +171,12 @@ impl SegmentIndex {
         self.segments.retain(|segment| segment.base < end);
         self.bytes = bytes_of(&self.segments);
         let last_base = self.segments.last().map(|segment| segment.base);
-        self.cuts.retain(|(base, _)| Some(*base) < last_base);
+        self.truncations.retain(|(base, _)| Some(*base) < last_base);
         if let Some(segment) = self.segments.last_mut() {
             segment.entries.retain(|(offset, _)| *offset < end);
             let kept = segment.entries.last().map_or(0, |(_, position)| *position);
-            self.cuts.push((segment.base, segment.end_position - kept));
+            self.truncations
+                .push((segment.base, segment.end_position - kept));
         }
         self.epochs.retain(|entry| entry.start_offset < end);
         self.flushed_end = end;
@@ -188,8 +189,8 @@ impl SegmentIndex {
     }
 
     /// Returns a lower bound on the log's size, so that retention never counts truncated records.
-    pub(crate) fn least_bytes(&self) -> u64 {
-        let doubtful = self.cuts.iter().map(|(_, bytes)| bytes).sum();
+    pub(crate) fn size_lower_bound(&self) -> u64 {
+        let doubtful = self.truncations.iter().map(|(_, bytes)| bytes).sum();
         self.bytes.saturating_sub(doubtful)
     }
 
@@ -200,7 +201,7 @@ impl SegmentIndex {
     }
 
     /// Returns the base offset, end offset and size of every segment except the last.
-    pub(crate) fn followed_segments(&self) -> impl Iterator<Item = (Offset, Offset, u64)> + '_ {
+    pub(crate) fn inactive_segments(&self) -> impl Iterator<Item = (Offset, Offset, u64)> + '_ {
         let pairs = self.segments.windows(2);
         pairs.map(|pair| (pair[0].base, pair[1].base, pair[0].end_position))
     }
@@ -293,7 +294,7 @@ impl SegmentIndex {
             from,
             below,
             max_bytes,
-            then: None,
+            next_segment_read: None,
             reader: Reader::Node,
         })
     }
@@ -311,7 +312,7 @@ impl SegmentIndex {
         let after = self.segments.partition_point(|one| one.base <= from);
         let next = self.segments.get(after);
         let then = next.and_then(|next| self.plan(next.base, max_bytes, below));
-        plan.then = then.map(Box::new);
+        plan.next_segment_read = then.map(Box::new);
         Some(plan.by(Reader::Consumer))
     }
 
@@ -324,8 +325,12 @@ impl SegmentIndex {
         let next = self.segments.get(after).map(|next| next.base);
         let end = next.unwrap_or(self.flushed_end);
         let plan = self.plan(base, usize::MAX / 2, end)?;
-        let is_part = false;
-        (end <= committed).then_some(SegmentRepair { plan, end, is_part })
+        let has_later_records = false;
+        (end <= committed).then_some(SegmentRepair {
+            plan,
+            end,
+            has_later_records,
+        })
     }
 
     /// Plans a repair of a segment that is only partly committed, covering its records below
@@ -336,7 +341,7 @@ impl SegmentIndex {
         let whole = self.repair(offset, Offset(i64::MAX))?;
         (offset < committed && committed < whole.end).then_some(SegmentRepair {
             end: committed,
-            is_part: true,
+            has_later_records: true,
             ..whole
         })
     }
@@ -416,10 +421,10 @@ mod tests {
         }
         let (start, end) = (Offset(0), Offset(4));
         let mut index = SegmentIndex::new("/log".into(), start, end, vec![segment], Vec::new());
-        assert_eq!(index.least_bytes(), 4 * ENTRY_INTERVAL_BYTES);
+        assert_eq!(index.size_lower_bound(), 4 * ENTRY_INTERVAL_BYTES);
         index.on_truncated(Offset(3));
-        assert_eq!(index.least_bytes(), 2 * ENTRY_INTERVAL_BYTES);
+        assert_eq!(index.size_lower_bound(), 2 * ENTRY_INTERVAL_BYTES);
         index.on_truncated(Offset(2));
-        assert_eq!(index.least_bytes(), ENTRY_INTERVAL_BYTES);
+        assert_eq!(index.size_lower_bound(), ENTRY_INTERVAL_BYTES);
     }
 }

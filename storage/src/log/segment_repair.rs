@@ -10,7 +10,7 @@
 //! the node changes nothing and retries. The last block of an active segment is left for the next
 //! append or restart to rewrite.
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::read::ReadPlan;
 use crate::log::scan::Scanner;
@@ -29,7 +29,7 @@ pub struct SegmentRepair {
     /// Where the repair ends (exclusive).
     pub(crate) end: Offset,
     /// Whether the segment has records after `end`, which may be truncated during the repair.
-    pub(crate) is_part: bool,
+    pub(crate) has_later_records: bool,
 }
 
 /// The outcome of a segment repair.
@@ -48,10 +48,10 @@ pub enum Repaired {
 pub type FetchRecords<'a> = &'a mut dyn FnMut(Offset) -> Option<Bytes>;
 
 /// A callback that receives a batch, its file position, and whether it was fetched from a peer.
-pub(crate) type Emit<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
+pub(crate) type BatchCallback<'a> = &'a mut dyn FnMut(&[u8], u64, bool) -> Result<(), StorageError>;
 
 /// The offset and file position that a repair pass reached.
-pub(crate) struct Walked {
+pub(crate) struct RepairPosition {
     pub next: Offset,
     pub position: u64,
     /// The number of batches fetched from other replicas.
@@ -94,7 +94,7 @@ impl SegmentRepair {
             disk.file_bytes(&path)
                 .is_ok_and(|bytes| bytes == self.plan.end_position)
         };
-        match self.plan.is_last && !is_sealed() || self.is_part {
+        match self.plan.is_last && !is_sealed() || self.has_later_records {
             true => self.repair_active(disk, &path, fetch),
             false => self.replace(disk, &path, fetch),
         }
@@ -109,7 +109,8 @@ impl SegmentRepair {
         let mut part = path.to_path_buf().into_os_string();
         part.push(TEMPORARY_SUFFIX);
         let part = PathBuf::from(part);
-        let old = found(disk.open(path, OpenMode::Read)).during(Operation::Open, path)?;
+        let old =
+            none_if_not_found(disk.open(path, OpenMode::Read)).during(Operation::Open, path)?;
         let new = disk.open(&part, OpenMode::Create);
         let new = new.during(Operation::Open, &part)?;
         // The new file never has the next batch, so all of them come from elsewhere then.
@@ -170,11 +171,11 @@ impl SegmentRepair {
         file: &F,
         path: &Path,
         fetch: FetchRecords<'_>,
-        emit: Emit<'_>,
+        emit: BatchCallback<'_>,
     ) -> Result<Repaired, StorageError> {
         let walked = self.walk_batches(file, path, fetch, emit)?;
         let batches = walked.fetched;
-        let is_at_end = self.is_part || walked.position == self.plan.end_position;
+        let is_at_end = self.has_later_records || walked.position == self.plan.end_position;
         match walked.next == self.end && is_at_end {
             true => Ok(Repaired::Whole { batches }),
             false => Ok(Repaired::Lacking(walked.next)),
@@ -188,14 +189,15 @@ impl SegmentRepair {
         file: &F,
         path: &Path,
         fetch: FetchRecords<'_>,
-        emit: Emit<'_>,
-    ) -> Result<Walked, StorageError> {
+        emit: BatchCallback<'_>,
+    ) -> Result<RepairPosition, StorageError> {
         let (mut next, mut position, mut count) = (self.plan.base, 0, 0);
         let (end, mut fetched) = (self.plan.end_position, Bytes::new());
         let scan = |position| Scanner::new(file, position, end).during(Operation::Read, path);
         let mut scanner = scan(0)?;
         while next < self.end {
-            let is_in_place = |header: &BatchHeader| self.plan.check_place(header, next).is_ok();
+            let is_in_place =
+                |header: &BatchHeader| self.plan.check_offset_and_epoch(header, next).is_ok();
             if let Ok(Some(batch)) = scanner.next()
                 && is_in_place(&batch.header)
             {
@@ -221,7 +223,7 @@ impl SegmentRepair {
             count += 1;
             scanner = scan(position)?;
         }
-        Ok(Walked {
+        Ok(RepairPosition {
             next,
             position,
             fetched: count,

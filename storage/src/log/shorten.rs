@@ -5,9 +5,9 @@ use crate::error::StorageError;
 use crate::log::deletion::delete_files;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_start::LogStart;
-use crate::log::seal::{activate, unlink_behind};
-use crate::log::spare::{Spare, SpareInProgress};
-use crate::log::state_file::{write_epoch_checkpoint, write_log_names_voters};
+use crate::log::seal::{activate, unlink_segments_after};
+use crate::log::spare::{SpareInProgress, SpareSegment};
+use crate::log::state_file::{declare_voter_set_in_log, write_epoch_checkpoint};
 use crate::segment::{SegmentFile, segment_path};
 use quorate_format::LogIdentity;
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
@@ -45,20 +45,20 @@ pub(crate) struct Replace<D: Disk> {
     pub spare: NextSegment<D>,
     pub identity: LogIdentity,
     /// Whether `quorate-log` must first be updated to declare that the log stores its voter set.
-    pub names_voters: bool,
+    pub stores_voter_set: bool,
 }
 
 #[derive(Debug)]
 pub(crate) enum NextSegment<D: Disk> {
-    Ready(Spare<D::File>),
+    Ready(SpareSegment<D::File>),
     InProgress(SpareInProgress<D::File>),
 }
 
 impl<D: Disk> Replace<D> {
     /// Replaces the log and returns the new active segment.
-    pub(crate) fn run(self, disk: &D, dir: &Path) -> Result<Spare<D::File>, StorageError> {
-        if self.names_voters {
-            write_log_names_voters(disk, dir, self.identity)?;
+    pub(crate) fn run(self, disk: &D, dir: &Path) -> Result<SpareSegment<D::File>, StorageError> {
+        if self.stores_voter_set {
+            declare_voter_set_in_log(disk, dir, self.identity)?;
         }
         let start = LogStart {
             at: self.at,
@@ -78,7 +78,7 @@ impl<D: Disk> Replace<D> {
             ..start
         };
         start.write(disk, dir)?;
-        KnownEnd::writing(base, base).write(disk, dir)?;
+        KnownEnd::for_active_segment(base, base).write(disk, dir)?;
         Ok(spare)
     }
 }
@@ -90,6 +90,6 @@ pub(crate) fn remove_log<D: Disk>(
     segments: &[Offset],
 ) -> Result<(), StorageError> {
     KnownEnd::sealing(Offset(0)).write(disk, dir)?;
-    unlink_behind(disk, dir, segments, Offset(-1))?;
+    unlink_segments_after(disk, dir, segments, Offset(-1))?;
     write_epoch_checkpoint(disk, dir, &[])
 }

@@ -5,7 +5,7 @@
 //! rename.
 
 use crate::disk::reserve::{self, RESERVE_NAME};
-use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_blocks};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full, write_blocks};
 use crate::error::{Context, Operation, StorageError};
 use crate::segment::{BLOCK, Layout, SPARE_NAME, SPARE_UNFINISHED_NAME, block_ceil};
 use quorate_format::{GROUP_BLOCKS_MAX, LogIdentity, Mark};
@@ -16,24 +16,24 @@ use std::sync::Arc;
 
 /// A durable, preallocated segment file that is ready to become active.
 #[derive(Debug)]
-pub(crate) struct Spare<F> {
+pub(crate) struct SpareSegment<F> {
     pub file: Arc<F>,
     pub layout: Layout,
     /// Zeros were written up to this byte. The rest is only allocated.
-    pub zeros_end: u64,
+    pub zero_filled_end: u64,
 }
 
-impl<F: DiskFile> Spare<F> {
-    pub(crate) fn has_all_zeros(&self) -> bool {
-        self.zeros_end >= self.layout.data_bytes()
+impl<F: DiskFile> SpareSegment<F> {
+    pub(crate) fn is_fully_zero_filled(&self) -> bool {
+        self.zero_filled_end >= self.layout.data_bytes()
     }
 
     /// Resumes zero-filling that was skipped. This does not change the file's visible content.
-    pub(crate) fn for_more_zeros(self, identity: LogIdentity) -> SpareInProgress<F> {
+    pub(crate) fn resume_zero_fill(self, identity: LogIdentity) -> SpareInProgress<F> {
         SpareInProgress {
             file: Some(self.file),
-            done: self.zeros_end,
-            is_named: true,
+            done: self.zero_filled_end,
+            is_renamed: true,
             ..SpareInProgress::new(self.layout, identity)
         }
     }
@@ -72,13 +72,13 @@ pub(crate) struct SpareInProgress<F> {
     zeros: Option<AlignedBuf>,
     done: u64,
     /// Whether the next step allocates the remaining space instead of zero-filling it.
-    pub skips_zeros: bool,
+    pub skips_zero_fill: bool,
     /// Whether the file has already been initialized and renamed to `segment.spare`.
-    is_named: bool,
+    is_renamed: bool,
     /// Whether to reserve disk space for state files before allocating this segment.
     keeps_reserve: bool,
     /// The active segment's write position at the previous step.
-    filled_before: Option<u64>,
+    previous_write_position: Option<u64>,
     layout: Layout,
     identity: LogIdentity,
 }
@@ -96,22 +96,22 @@ impl<F> SpareInProgress<F> {
             file: None,
             zeros: None,
             done: 0,
-            skips_zeros: false,
-            is_named: false,
+            skips_zero_fill: false,
+            is_renamed: false,
             keeps_reserve: true,
-            filled_before: None,
+            previous_write_position: None,
             layout,
             identity,
         }
     }
 
-    pub(crate) fn zeros_end(&self) -> u64 {
+    pub(crate) fn zero_filled_end(&self) -> u64 {
         self.done
     }
 
     /// Returns the number of bytes left to zero-fill.
     pub(crate) fn bytes_left(&self) -> u64 {
-        match self.is_named {
+        match self.is_renamed {
             true => self.layout.data_bytes() - self.done,
             false => self.layout.file_bytes() - self.done,
         }
@@ -127,7 +127,7 @@ impl<F> SpareInProgress<F> {
     /// Steps are paced to finish when the active segment is 8/9 full. Going faster would slow
     /// commits, because each flush also waits for the zeros being written.
     pub(crate) fn step_bytes(&mut self, filled: u64, room: u64) -> u64 {
-        let before = self.filled_before.replace(filled);
+        let before = self.previous_write_position.replace(filled);
         if before == Some(filled) {
             return STEP_BYTES_IDLE;
         }
@@ -153,7 +153,7 @@ impl<F: DiskFile> SpareInProgress<F> {
         disk: &D,
         dir: &Path,
         bytes: u64,
-    ) -> Result<Option<Spare<F>>, StorageError> {
+    ) -> Result<Option<SpareSegment<F>>, StorageError> {
         // Hold the reserve lock until space for the whole file has been allocated.
         let _alone = self.file.is_none().then(|| reserve::lock(dir));
         let outcome = self.try_step(disk, dir, bytes);
@@ -162,7 +162,7 @@ impl<F: DiskFile> SpareInProgress<F> {
             // Small files need the room more, and on a full disk every byte of it.
             for name in [SPARE_UNFINISHED_NAME, SPARE_NAME] {
                 let path = dir.join(name);
-                found(disk.remove(&path)).during(Operation::Remove, &path)?;
+                none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
             }
         }
         outcome
@@ -173,36 +173,38 @@ impl<F: DiskFile> SpareInProgress<F> {
         disk: &D,
         dir: &Path,
         bytes: u64,
-    ) -> Result<Option<Spare<F>>, StorageError> {
+    ) -> Result<Option<SpareSegment<F>>, StorageError> {
         let named = dir.join(SPARE_NAME);
-        let path = match self.is_named {
+        let path = match self.is_renamed {
             true => named.clone(),
             false => dir.join(SPARE_UNFINISHED_NAME),
         };
         let (file, layout) = (self.open(disk, dir, &path)?, self.layout);
-        let mut zeros_end = layout.data_bytes();
+        let mut zero_filled_end = layout.data_bytes();
         let allocate = || file.allocate(layout.file_bytes());
-        if self.skips_zeros && (self.is_named || allocate().during(Operation::Allocate, &path)?) {
-            zeros_end = zeros_end.min(self.done);
+        if self.skips_zero_fill
+            && (self.is_renamed || allocate().during(Operation::Allocate, &path)?)
+        {
+            zero_filled_end = zero_filled_end.min(self.done);
             self.done = self.done.max(layout.data_bytes());
         }
         self.write_zeros(&file, &path, bytes.min(self.bytes_left()))?;
         if self.bytes_left() > 0 {
             return Ok(None);
         }
-        if !self.is_named {
+        if !self.is_renamed {
             self.write_mark(&*file, &path)?;
         }
         file.sync_all().during(Operation::Flush, &path)?;
-        if !self.is_named {
+        if !self.is_renamed {
             disk.rename(&path, &named)
                 .during(Operation::Rename, &named)?;
             disk.sync_dir(dir).during(Operation::FlushDir, dir)?;
         }
-        Ok(Some(Spare {
+        Ok(Some(SpareSegment {
             file,
             layout,
-            zeros_end,
+            zero_filled_end,
         }))
     }
 
@@ -264,7 +266,7 @@ impl<F: DiskFile> SpareInProgress<F> {
         mut self,
         disk: &D,
         dir: &Path,
-    ) -> Result<Spare<F>, StorageError> {
+    ) -> Result<SpareSegment<F>, StorageError> {
         loop {
             if let Some(spare) = self.step(disk, dir, STEP_BYTES_MAX)? {
                 return Ok(spare);
@@ -282,7 +284,7 @@ pub(crate) fn largest_spare<D: Disk>(
     dir: &Path,
     wanted: Layout,
     identity: LogIdentity,
-) -> Result<Spare<D::File>, StorageError> {
+) -> Result<SpareSegment<D::File>, StorageError> {
     const DATA_BYTES_MIN: u64 = 16 * 1024;
     let mut layout = wanted;
     loop {
@@ -309,9 +311,10 @@ pub(crate) fn reuse_spare<D: Disk>(
     dir: &Path,
     wanted: Layout,
     identity: LogIdentity,
-) -> Result<Option<Spare<D::File>>, StorageError> {
+) -> Result<Option<SpareSegment<D::File>>, StorageError> {
     let path = dir.join(SPARE_NAME);
-    let opened = found(disk.open(&path, OpenMode::Direct)).during(Operation::Open, &path)?;
+    let opened =
+        none_if_not_found(disk.open(&path, OpenMode::Direct)).during(Operation::Open, &path)?;
     let Some(file) = opened else {
         return Ok(None);
     };
@@ -325,8 +328,8 @@ pub(crate) fn reuse_spare<D: Disk>(
         return Ok(None);
     }
     let mark = Mark::decode(&block, identity, Offset(0));
-    Ok((mark == Some(Mark::of_spare())).then(|| Spare {
-        zeros_end: file.first_unwritten().unwrap_or(bytes),
+    Ok((mark == Some(Mark::of_spare())).then(|| SpareSegment {
+        zero_filled_end: file.first_unwritten().unwrap_or(bytes),
         file: Arc::new(file),
         layout: wanted,
     }))

@@ -6,7 +6,7 @@ use crate::disk::dir_mutex::DirMutex;
 use crate::disk::reserve::write_file_atomically;
 use crate::disk::standby::VOTER_HOLDERS_NAME;
 pub(crate) use crate::disk::standby::{EPOCH_CHECKPOINT_NAME, QUORUM_STATE_NAME};
-use crate::disk::{Disk, found, read_file};
+use crate::disk::{Disk, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StateFileError};
 use quorate_format::{
     FileFormatError, LogFormat, LogIdentity, crc32c, decode_epoch_checkpoint, decode_log_identity,
@@ -30,7 +30,7 @@ const BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Serializes updates to the `quorate-log` file, which both the log writer and log version upgrades
 /// modify.
-static LOG_FORMAT: DirMutex = DirMutex::new();
+static LOG_FORMAT_LOCK: DirMutex = DirMutex::new();
 
 pub(super) fn read<D: Disk, T>(
     disk: &D,
@@ -40,7 +40,8 @@ pub(super) fn read<D: Disk, T>(
     decode: impl FnOnce(&[u8]) -> Result<T, FileFormatError>,
 ) -> Result<Option<T>, StateFileError> {
     let path = dir.join(name);
-    let content = found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
+    let content =
+        none_if_not_found(read_file(disk, &path, BYTES_MAX)).during(Operation::Read, &path)?;
     let Some(content) = content else {
         return Ok(None);
     };
@@ -95,7 +96,7 @@ pub fn open_quorum_state<D: Disk>(
     })?;
     if let Some((election, stored)) = stored {
         let configured = sorted(voters.to_vec());
-        let is_in_log = log_names_voters(disk, dir)?;
+        let is_in_log = log_stores_voter_set(disk, dir)?;
         let binds = |stored: &[NodeId]| {
             let votes = stored.contains(&own) || configured.contains(&own);
             votes && election != ElectionState::default() && !is_in_log
@@ -255,13 +256,13 @@ pub(crate) fn read_log_identity<D: Disk>(
 }
 
 /// Returns whether `quorate-log` declares that the log stores its voter set.
-pub(crate) fn log_names_voters<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
+pub(crate) fn log_stores_voter_set<D: Disk>(disk: &D, dir: &Path) -> Result<bool, StateFileError> {
     let names = read_identity_file(disk, dir, decode_names_voters)?;
     Ok(names.unwrap_or_default())
 }
 
 /// Durably declares that the log stores its voter set. This must precede the first voters batch.
-pub(crate) fn write_log_names_voters<D: Disk>(
+pub(crate) fn declare_voter_set_in_log<D: Disk>(
     disk: &D,
     dir: &Path,
     identity: LogIdentity,
@@ -305,7 +306,7 @@ fn change_log_format<D: Disk>(
     dir: &Path,
     change: impl FnOnce(LogFormat) -> LogFormat,
 ) -> io::Result<()> {
-    let _alone = LOG_FORMAT.lock(dir);
+    let _alone = LOG_FORMAT_LOCK.lock(dir);
     let content = read_file(disk, &dir.join(LOG_IDENTITY_NAME), BYTES_MAX)?;
     let format = LogFormat::decode(&content).map_err(io::Error::other)?;
     write_file_atomically(disk, dir, LOG_IDENTITY_NAME, &change(format).encode())

@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const IN_PLACE_BYTES: usize = 64 * 1024;
 
 /// The maximum total capacity of the pooled batch vectors.
-const SPARE_PARTS_MAX: usize = 32 * 1024;
+const POOLED_CAPACITY_MAX: usize = 32 * 1024;
 
 /// A batch that has no offset yet.
 #[doc(hidden)]
@@ -70,7 +70,7 @@ pub struct Tail {
     end: Offset,
     chunk: BytesMut,
     /// A pool of empty vectors for [`Self::lend`].
-    spare: Vec<Vec<Bytes>>,
+    vector_pool: Vec<Vec<Bytes>>,
     spare_parts: usize,
 }
 
@@ -87,7 +87,7 @@ impl Tail {
             flushed: end,
             end,
             chunk: BytesMut::new(),
-            spare: Vec::new(),
+            vector_pool: Vec::new(),
             spare_parts: 0,
         }
     }
@@ -232,17 +232,17 @@ impl Tail {
 
     #[doc(hidden)]
     pub fn take_spare(&mut self) -> Vec<Bytes> {
-        let parts = self.spare.pop().unwrap_or_default();
+        let parts = self.vector_pool.pop().unwrap_or_default();
         self.spare_parts -= parts.capacity();
         parts
     }
 
     #[doc(hidden)]
     pub fn recycle(&mut self, mut parts: Vec<Bytes>) {
-        if (1..=SPARE_PARTS_MAX - self.spare_parts).contains(&parts.capacity()) {
+        if (1..=POOLED_CAPACITY_MAX - self.spare_parts).contains(&parts.capacity()) {
             parts.clear();
             self.spare_parts += parts.capacity();
-            self.spare.push(parts);
+            self.vector_pool.push(parts);
         }
     }
 

@@ -1,10 +1,10 @@
 //! Tracks the latest voter sets in the log. A clean shutdown concatenates their batches into
 //! `quorate-voter-sets`, so that startup need not scan for them.
 
-use crate::disk::{Disk, OpenMode, found, read_file};
+use crate::disk::{Disk, OpenMode, none_if_not_found, read_file};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::scan::Scanner;
-use crate::segment::{is_first_snapshot, parse_snapshot_name};
+use crate::segment::{is_bootstrap_snapshot, parse_snapshot_name};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, LoggedVoters, batches, decode_voters, records};
 use quorate_raft::Offset;
@@ -14,7 +14,7 @@ pub(crate) const VOTER_SETS_NAME: &str = "quorate-voter-sets";
 
 /// The number of voter sets kept. Only one change can be uncommitted, so a truncation needs two;
 /// the third is a safety margin.
-const KEPT: usize = 3;
+const RETAINED_SETS: usize = 3;
 
 /// The size limit of `quorate-voter-sets`, ample for thousands of voters.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -47,7 +47,7 @@ pub fn voters_in(batch: &[u8]) -> Option<LoggedSet> {
 /// The most recent batches that contain a voter set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VoterSets {
-    /// At most [`KEPT`] batches, in offset order.
+    /// At most [`RETAINED_SETS`] batches, in offset order.
     batches: Vec<Bytes>,
 }
 
@@ -56,7 +56,7 @@ impl VoterSets {
     pub(crate) fn observe(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let names_voters = header.is_control() && voters_in(batch).is_some();
         if names_voters {
-            if self.batches.len() == KEPT {
+            if self.batches.len() == RETAINED_SETS {
                 self.batches.remove(0);
             }
             self.batches.push(Bytes::copy_from_slice(batch));
@@ -104,7 +104,7 @@ impl VoterSets {
 
 /// Reads `quorate-voter-sets`. A missing file reads as empty.
 pub(crate) fn read_voter_sets<D: Disk>(disk: &D, dir: &Path) -> std::io::Result<Vec<u8>> {
-    let content = found(read_file(disk, &dir.join(VOTER_SETS_NAME), BYTES_MAX))?;
+    let content = none_if_not_found(read_file(disk, &dir.join(VOTER_SETS_NAME), BYTES_MAX))?;
     Ok(content.unwrap_or_default())
 }
 
@@ -122,7 +122,7 @@ pub(crate) fn voters_of_snapshot<D: Disk>(
         .iter()
         .filter_map(|name| Some((parse_snapshot_name(name)?, name)));
     let mut before = all.filter(|(end, name)| match log_start {
-        Offset(0) => is_first_snapshot(name),
+        Offset(0) => is_bootstrap_snapshot(name),
         _ => *end >= log_start,
     });
     // The names are sorted.

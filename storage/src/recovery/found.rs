@@ -46,7 +46,7 @@ pub(crate) struct Found {
     pub indexed: Vec<IndexedSegment>,
     /// The base offset and data length of the second-to-last segment, if it was not sealed.
     pub unsealed: Option<(Offset, u64)>,
-    pub tail: Tail,
+    pub tail: LastSegmentState,
     /// Where the log begins, and the epoch of the record before it.
     pub log_start: OffsetAndEpoch,
     /// The newest snapshot that ends within the log.
@@ -60,16 +60,16 @@ pub(crate) struct Found {
     /// Rebuilt contents for index files that are missing or incorrect.
     pub stale_indexes: Vec<IndexFiles>,
     /// Leftover files to delete.
-    pub strays: Vec<PathBuf>,
+    pub leftover_files: Vec<PathBuf>,
     /// The latest voter sets in the log.
     pub voter_sets: VoterSets,
     /// Whether `quorate-log` declares that the log stores its voter set.
-    pub names_voters: bool,
+    pub stores_voter_set: bool,
     /// The initial voter set, read from a snapshot.
     pub first_voters: Option<LoggedSet>,
     pub producers: DerivedState,
     /// The base offset of the last non-empty segment, and the derived state at that offset.
-    pub earlier_producers: Option<(Offset, DerivedState)>,
+    pub earlier_derived_state: Option<(Offset, DerivedState)>,
     /// The number of batches scanned, or `None` if the scan was skipped.
     pub batches: Option<u64>,
     /// The offset at which the scan started.
@@ -79,7 +79,7 @@ pub(crate) struct Found {
 
 /// The state in which recovery found the last segment.
 #[derive(Clone, Debug)]
-pub(crate) enum Tail {
+pub(crate) enum LastSegmentState {
     /// The log has no segments.
     Missing,
     /// The segment is intact and sealed: the file ends exactly after its last batch.

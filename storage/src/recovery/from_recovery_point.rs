@@ -11,7 +11,7 @@ use crate::log::voter_sets::VoterSets;
 use crate::recovery::found::Inspection;
 use crate::recovery::inspect::Directory;
 use crate::recovery::trust::has_indexes;
-use crate::recovery::walk::Skipped;
+use crate::recovery::walk::SkippedPrefix;
 use quorate_raft::{EpochStart, OffsetAndEpoch};
 
 /// Returns the log prefix that recovery need not scan, if a valid recovery checkpoint exists.
@@ -19,7 +19,7 @@ pub(crate) fn recovery_point<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
     directory: &Directory,
-) -> Option<Skipped> {
+) -> Option<SkippedPrefix> {
     let is_ours = directory.identity.is_some() && directory.clean.is_none();
     let point = is_ours.then(|| RecoveryPoint::read(disk, what.dir))??;
     let segments = &directory.segments;
@@ -45,7 +45,7 @@ pub(crate) fn recovery_point<D: Disk>(
     let mut voter_sets = VoterSets::decode(&point.voters)?;
     voter_sets.truncate_to(*first);
     let last = epochs.last().map(|last| last.epoch);
-    Some(Skipped {
+    Some(SkippedPrefix {
         segments: before.len(),
         end: OffsetAndEpoch::new(*first, last.unwrap_or(directory.log_start.epoch)),
         epochs,
@@ -54,7 +54,7 @@ pub(crate) fn recovery_point<D: Disk>(
             .map(|(base, bytes)| IndexedSegment::sealed(*base, *bytes))
             .collect(),
         voter_sets,
-        producers: DerivedState::restore_whole(what.producers, point.at, &point.producers)?,
+        producers: DerivedState::restore_if_complete(what.producers, point.at, &point.producers)?,
         producers_at: point.at,
         bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),
     })

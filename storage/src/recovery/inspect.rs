@@ -27,7 +27,7 @@
 //! Batches that are kept from the newest groups are rewritten and fsynced. A missing segment is
 //! corruption, and so is a log that begins after offset 0 without an intact snapshot.
 
-use crate::disk::{Disk, OpenMode, found};
+use crate::disk::{Disk, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::{CleanShutdown, read_clean_shutdown};
 use crate::log::derived::DerivedState;
@@ -36,14 +36,14 @@ use crate::log::log_start::LogStart;
 use crate::log::marks::identity_in_marks;
 use crate::log::recovery_point::RECOVERY_POINT_NAME;
 use crate::log::state_file::{
-    PARTITION_METADATA_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
+    PARTITION_METADATA_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
     read_partition_metadata,
 };
 use crate::log::voter_sets::{LoggedSet, voters_of_snapshot};
-use crate::recovery::found::{Found, Inspection, Progress, Tail};
+use crate::recovery::found::{Found, Inspection, LastSegmentState, Progress};
 use crate::recovery::read_ahead::{CHUNK_BYTES, ReadAhead};
-use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, sound_snapshots};
-use crate::recovery::walk::{Place, Skipped, Walk};
+use crate::recovery::snapshot::{is_damaged_snapshot, newest_within, valid_snapshots};
+use crate::recovery::walk::{SegmentPosition, SkippedPrefix, Walk};
 use crate::segment::{
     SegmentFile, TEMPORARY_SUFFIX, is_kafkas_producers, is_unfinished_snapshot, parse_segment_name,
     segment_path,
@@ -74,7 +74,7 @@ pub(crate) struct Directory {
     /// Corrupt snapshot files that the log does not depend on.
     pub damaged_snapshots: Vec<PathBuf>,
     /// Whether `quorate-log` declares that the log stores its voter set.
-    pub names_voters: bool,
+    pub stores_voter_set: bool,
     /// The initial voter set, read from a snapshot.
     pub first_voters: Option<LoggedSet>,
 }
@@ -84,7 +84,7 @@ pub(crate) fn read_directory<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
 ) -> Result<Directory, RecoveryError> {
-    let names = found(disk.list(what.dir)).during(Operation::List, what.dir)?;
+    let names = none_if_not_found(disk.list(what.dir)).during(Operation::List, what.dir)?;
     let names = names.unwrap_or_default();
     let has_partition_metadata = check_topic(disk, what)?;
     let mut identity = read_log_identity(disk, what.dir)?;
@@ -131,7 +131,7 @@ pub(crate) fn read_directory<D: Disk>(
         }
         check_first_segment(what.dir, epochs, log_start)?;
     }
-    let snapshots = sound_snapshots(disk, what.dir, &names, log_start)?;
+    let snapshots = valid_snapshots(disk, what.dir, &names, log_start)?;
     let start_epoch = match (snapshots.first(), known_start) {
         (_, Some(start)) => start.at.epoch,
         (Some(snapshot), None) if snapshot.id.offset == log_start => snapshot.id.epoch,
@@ -142,7 +142,7 @@ pub(crate) fn read_directory<D: Disk>(
     let (damaged, sound): (Vec<_>, Vec<_>) = names.iter().cloned().partition(is_damaged);
     Ok(Directory {
         damaged_snapshots: damaged.iter().map(|name| what.dir.join(name)).collect(),
-        names_voters: log_names_voters(disk, what.dir)? && identity.is_some(),
+        stores_voter_set: log_stores_voter_set(disk, what.dir)? && identity.is_some(),
         first_voters: voters_of_snapshot(disk, what.dir, &sound, log_start.offset)?,
         snapshots,
         names,
@@ -162,7 +162,7 @@ pub(crate) fn inspect<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
     directory: Directory,
-    recovery_point: Option<Skipped>,
+    recovery_point: Option<SkippedPrefix>,
     progress: Progress<'_>,
 ) -> Result<Found, RecoveryError> {
     let passed = recovery_point
@@ -185,7 +185,7 @@ fn inspect_with<D: Disk>(
     ahead: Option<ReadAhead>,
     disk: &D,
     what: &Inspection<'_>,
-    (directory, recovery_point): (Directory, Option<Skipped>),
+    (directory, recovery_point): (Directory, Option<SkippedPrefix>),
     progress: Progress<'_>,
 ) -> Result<Found, RecoveryError> {
     let Directory {
@@ -198,7 +198,7 @@ fn inspect_with<D: Disk>(
         segments,
         log_start,
         snapshots,
-        names_voters,
+        stores_voter_set,
         first_voters,
         ..
     } = directory;
@@ -207,7 +207,7 @@ fn inspect_with<D: Disk>(
             recovery_point.producers.clone(),
             recovery_point.producers_at,
         ),
-        None => first_producers(disk, what, log_start.offset, snapshots.first())?,
+        None => initial_derived_state(disk, what, log_start.offset, snapshots.first())?,
     };
     let read_from = recovery_point
         .as_ref()
@@ -226,20 +226,21 @@ fn inspect_with<D: Disk>(
     );
     walk.check_presence(&segments, identity, clean)?;
     if let Some(recovery_point) = recovery_point {
-        walk.pass_over(recovery_point);
+        walk.skip_checkpointed(recovery_point);
     }
-    let mut tail = Tail::Missing;
-    let mut earlier_producers = None;
+    let mut tail = LastSegmentState::Missing;
+    let mut earlier_derived_state = None;
     for (index, base) in segments.iter().enumerate().skip(passed) {
         let place = match segments.len() - index {
-            1 => Place::Last,
-            2 => Place::LastButOne,
-            _ => Place::Before,
+            1 => SegmentPosition::Last,
+            2 => SegmentPosition::LastButOne,
+            _ => SegmentPosition::Before,
         };
-        let before = (place != Place::Before).then(|| (walk.next, walk.producers.clone()));
+        let before =
+            (place != SegmentPosition::Before).then(|| (walk.next, walk.derived_state.clone()));
         tail = walk.segment(disk, *base, place, identity)?;
         if walk.next > *base {
-            earlier_producers = before.filter(|(at, _)| *at >= producers_at);
+            earlier_derived_state = before.filter(|(at, _)| *at >= producers_at);
         }
     }
     check_clean_end(what.dir, clean, walk.next)?;
@@ -250,7 +251,7 @@ fn inspect_with<D: Disk>(
         has_partition_metadata,
         identity,
         clean,
-        strays: strays(what.dir, &names, &segments),
+        leftover_files: leftover_files(what.dir, &names, &segments),
         segments,
         indexed: walk.indexed,
         unsealed: walk.unsealed,
@@ -262,10 +263,10 @@ fn inspect_with<D: Disk>(
         epochs: walk.epochs,
         stale_indexes: walk.stale_indexes,
         voter_sets: walk.voter_sets,
-        names_voters,
+        stores_voter_set,
         first_voters,
-        producers: walk.producers,
-        earlier_producers,
+        producers: walk.derived_state,
+        earlier_derived_state,
         batches: Some(walk.batches),
         read_from,
         bytes: walk.bytes,
@@ -275,7 +276,7 @@ fn inspect_with<D: Disk>(
 
 /// Returns the derived state to start the scan with, and its offset. The offset can be past the log
 /// start, because a snapshot may overlap the log.
-fn first_producers<D: Disk>(
+fn initial_derived_state<D: Disk>(
     disk: &D,
     what: &Inspection<'_>,
     log_start: Offset,
@@ -331,7 +332,7 @@ fn check_first_segment(
 }
 
 /// Returns the leftover files that recovery should delete. `segments` must be sorted.
-pub(crate) fn strays(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
+pub(crate) fn leftover_files(dir: &Path, names: &[String], segments: &[Offset]) -> Vec<PathBuf> {
     let is_stray = |name: &&String| match parse_segment_name(name) {
         Some((base, _)) => segments.binary_search(&base).is_err(),
         None if *name == KNOWN_END_NAME || *name == RECOVERY_POINT_NAME => false,
@@ -372,7 +373,7 @@ fn check_known_end(
     known: KnownEnd,
     dir: &Path,
     last: Option<Offset>,
-    tail: &Tail,
+    tail: &LastSegmentState,
     log_end: Offset,
 ) -> Result<(), RecoveryError> {
     let lost = |base: Offset, fault: String| {
@@ -388,7 +389,7 @@ fn check_known_end(
         (None, _) if log_end >= known.end => return Ok(()),
         (None, _) => return lost(log_end, "is missing".into()),
     };
-    if known.active.is_some() && !matches!(tail, Tail::Active { .. }) {
+    if known.active.is_some() && !matches!(tail, LastSegmentState::Active { .. }) {
         let fault = format!("is truncated at offset {log_end}");
         return lost(last, fault);
     }

@@ -68,7 +68,7 @@ pub fn open_log<D: Disk>(
             begin_replacing(&disk, &config.dir, identity, snapshot)?;
             return open_log(disk, config, quorum_epoch);
         }
-        found.strays.extend(damaged);
+        found.leftover_files.extend(damaged);
     }
     repair(disk, config, found)
 }

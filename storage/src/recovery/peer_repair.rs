@@ -11,23 +11,23 @@
 //! A repair is safe only if the end of the damaged range is known from the next segment, the marks
 //! or the clean-shutdown marker. Otherwise the node does not start.
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, read_full, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full, write_all};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::clean_shutdown::read_clean_shutdown;
 use crate::log::log_start::LogStart;
-use crate::log::marks::{Marks, any_byte, read_marks};
+use crate::log::marks::{Marks, has_nonzero_byte, read_marks};
 use crate::log::recovery_point::RecoveryPoint;
 use crate::log::scan::Scanner;
 use crate::log::segment_index::{IndexedSegment, SegmentIndex};
 use crate::log::state_file::{
-    QUORUM_STATE_NAME, log_names_voters, read_epoch_checkpoint, read_log_identity,
+    QUORUM_STATE_NAME, log_stores_voter_set, read_epoch_checkpoint, read_log_identity,
     read_quorum_state, write_quorum_state, write_quorum_state_without_voters,
 };
 use crate::log::voter_sets::{LoggedSet, VoterSets, read_voter_sets, voters_in};
 use crate::recovery::inspect::segments_of;
 use crate::recovery::snapshot::begin_replacing;
 use crate::segment::{
-    Layout, SegmentFile, TEMPORARY_SUFFIX, is_first_snapshot, is_kafkas_producers,
+    Layout, SegmentFile, TEMPORARY_SUFFIX, is_bootstrap_snapshot, is_kafkas_producers,
     parse_segment_name, parse_snapshot_id, segment_path,
 };
 use crate::snapshot::check::check_snapshot;
@@ -95,7 +95,7 @@ pub fn mend_log<D: Disk>(
     let (Some(identity), Some(epochs), true) = (identity, epochs, is_ours) else {
         return Ok(Mended::Unsafe);
     };
-    let log = Damaged {
+    let log = DamagedLog {
         disk,
         dir,
         identity,
@@ -104,8 +104,8 @@ pub fn mend_log<D: Disk>(
         names,
     };
     match place {
-        Place::Segment(base) => log.repair_segment(base, others),
-        Place::Snapshot => {
+        DamagedFile::Segment(base) => log.repair_segment(base, others),
+        DamagedFile::Snapshot => {
             let start = LogStart::read(disk, dir)?.map(|start| start.at.offset);
             let start = start.or(log.segments.first().copied()).unwrap_or_default();
             let loaded = log.load_snapshot(start, others)?;
@@ -151,38 +151,38 @@ pub fn voters_of_damaged_log<D: Disk>(disk: &D, dir: &Path) -> Vec<LoggedSet> {
 }
 
 /// The file in which recovery found damage.
-enum Place {
+enum DamagedFile {
     /// The corrupt or missing segment with this base offset.
     Segment(Offset),
     Snapshot,
 }
 
-fn place_of(damage: &RecoveryError) -> Option<Place> {
+fn place_of(damage: &RecoveryError) -> Option<DamagedFile> {
     let in_file = |path: &Path| {
         let name = path.file_name()?.to_str()?;
         match parse_segment_name(name) {
-            Some((base, SegmentFile::Log)) => Some(Place::Segment(base)),
+            Some((base, SegmentFile::Log)) => Some(DamagedFile::Segment(base)),
             _ => parse_snapshot_id(name)
-                .filter(|_| !is_first_snapshot(name))
-                .map(|_| Place::Snapshot),
+                .filter(|_| !is_bootstrap_snapshot(name))
+                .map(|_| DamagedFile::Snapshot),
         }
     };
     match damage {
         RecoveryError::Corrupt { segment, .. } => in_file(segment),
         RecoveryError::Storage(error) if error.is_damage() => in_file(&error.path),
-        RecoveryError::MissingSnapshot { .. } => Some(Place::Snapshot),
-        RecoveryError::MissingSegment { from, .. } => Some(Place::Segment(*from)),
+        RecoveryError::MissingSnapshot { .. } => Some(DamagedFile::Snapshot),
+        RecoveryError::MissingSegment { from, .. } => Some(DamagedFile::Segment(*from)),
         RecoveryError::EndMismatch {
             closed_end,
             found_end,
             ..
-        } if found_end < closed_end => Some(Place::Segment(*found_end)),
+        } if found_end < closed_end => Some(DamagedFile::Segment(*found_end)),
         _ => None,
     }
 }
 
 /// A log written by Quorate that is too damaged to open.
-struct Damaged<'a, D> {
+struct DamagedLog<'a, D> {
     disk: &'a D,
     dir: &'a Path,
     identity: LogIdentity,
@@ -191,14 +191,15 @@ struct Damaged<'a, D> {
     segments: Vec<Offset>,
 }
 
-impl<D: Disk> Damaged<'_, D> {
+impl<D: Disk> DamagedLog<'_, D> {
     fn repair_segment(
         &self,
         base: Offset,
         others: &mut dyn OtherCopies,
     ) -> Result<Mended, RecoveryError> {
         let path = segment_path(self.dir, base, SegmentFile::Log);
-        let file = found(self.disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
+        let file = none_if_not_found(self.disk.open(&path, OpenMode::Read))
+            .during(Operation::Open, &path)?;
         let marks = self
             .marks(file.as_ref(), base)
             .during(Operation::Read, &path)?;
@@ -224,7 +225,7 @@ impl<D: Disk> Damaged<'_, D> {
             return Ok(mended);
         }
         if let (Some((mark, data_bytes)), Some(file)) = (active, &file) {
-            let more = any_byte(file, mark.end_position, *data_bytes);
+            let more = has_nonzero_byte(file, mark.end_position, *data_bytes);
             // Perhaps only the mark of these batches is lost.
             if more.during(Operation::Read, &path)? {
                 return Ok(Mended::Lacking);
@@ -385,7 +386,7 @@ impl<D: Disk> Damaged<'_, D> {
             epoch,
             ..ElectionState::default()
         };
-        let written = match log_names_voters(disk, dir)? {
+        let written = match log_stores_voter_set(disk, dir)? {
             true => write_quorum_state_without_voters(disk, dir, &election),
             false => write_quorum_state(disk, dir, &election, &[]),
         };

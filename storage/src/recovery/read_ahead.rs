@@ -33,7 +33,7 @@ type Chunk = io::Result<AlignedBuf>;
 
 /// A file that is read ahead.
 #[derive(Debug)]
-struct LongFile {
+struct PrefetchedFile {
     path: PathBuf,
     bytes: u64,
     /// The index of the file's first chunk, counted across all files.
@@ -51,19 +51,19 @@ struct Reader {
 /// A prefetching batch reader over a sequence of files. Its threads exit after the last file, or
 /// soon after it is dropped.
 pub(crate) struct ReadAhead {
-    files: Arc<[LongFile]>,
+    files: Arc<[PrefetchedFile]>,
     readers: Vec<Reader>,
     /// The number of chunks received from the reader threads.
-    given: usize,
+    chunks_received: usize,
     chunk: Option<AlignedBuf>,
     /// The unconsumed byte range of `chunk`.
-    rest: Range<usize>,
+    unconsumed: Range<usize>,
     /// The reassembly buffer for a batch that spans chunks.
-    pieced: Vec<u8>,
+    reassembly_buffer: Vec<u8>,
     position: u64,
     limit: u64,
     /// The number of bytes received from the current file.
-    taken: u64,
+    bytes_received: u64,
 }
 
 impl ReadAhead {
@@ -95,13 +95,13 @@ impl ReadAhead {
         Ok(Some(Self {
             files,
             readers,
-            given: 0,
+            chunks_received: 0,
             chunk: None,
-            rest: 0..0,
-            pieced: Vec::new(),
+            unconsumed: 0..0,
+            reassembly_buffer: Vec::new(),
             position: 0,
             limit: 0,
-            taken: 0,
+            bytes_received: 0,
         }))
     }
 
@@ -117,16 +117,16 @@ impl ReadAhead {
         };
         let file = &self.files[found];
         let first = file.first_chunk;
-        assert!(self.given <= first, "{} was read", path.display());
-        self.give_back();
-        while self.given < first {
+        assert!(self.chunks_received <= first, "{} was read", path.display());
+        self.recycle_buffer();
+        while self.chunks_received < first {
             // Discard the rest of the previous file, including any read errors.
             self.chunk = self.receive().ok();
-            self.give_back();
+            self.recycle_buffer();
         }
-        self.rest = 0..0;
-        self.pieced.clear();
-        (self.position, self.limit, self.taken) = (0, limit, 0);
+        self.unconsumed = 0..0;
+        self.reassembly_buffer.clear();
+        (self.position, self.limit, self.bytes_received) = (0, limit, 0);
         true
     }
 
@@ -160,75 +160,75 @@ impl ReadAhead {
 
     /// Returns the next `count` bytes as a contiguous slice. The file must contain them.
     fn bytes(&mut self, count: usize) -> Result<&[u8], ScanError> {
-        if self.pieced.is_empty() {
+        if self.reassembly_buffer.is_empty() {
             if self.chunk.is_none() {
                 self.next_chunk()?;
             }
-            if self.rest.len() < count {
-                self.piece_rest();
+            if self.unconsumed.len() < count {
+                self.buffer_remainder();
             }
         }
-        if self.pieced.is_empty() {
+        if self.reassembly_buffer.is_empty() {
             let chunk = self.chunk.as_deref().unwrap_or_default();
-            return Ok(&chunk[self.rest.start..self.rest.start + count]);
+            return Ok(&chunk[self.unconsumed.start..self.unconsumed.start + count]);
         }
-        while self.pieced.len() < count {
-            if self.rest.is_empty() {
+        while self.reassembly_buffer.len() < count {
+            if self.unconsumed.is_empty() {
                 self.next_chunk()?;
             }
-            let wanted = (count - self.pieced.len()).min(self.rest.len());
-            self.piece(wanted);
+            let wanted = (count - self.reassembly_buffer.len()).min(self.unconsumed.len());
+            self.buffer_bytes(wanted);
         }
-        Ok(&self.pieced[..count])
+        Ok(&self.reassembly_buffer[..count])
     }
 
     /// Moves the rest of the current chunk into the reassembly buffer.
-    fn piece_rest(&mut self) {
-        self.piece(self.rest.len());
+    fn buffer_remainder(&mut self) {
+        self.buffer_bytes(self.unconsumed.len());
     }
 
-    fn piece(&mut self, count: usize) {
+    fn buffer_bytes(&mut self, count: usize) {
         let chunk = self.chunk.as_deref().unwrap_or_default();
-        let piece = &chunk[self.rest.start..self.rest.start + count];
-        self.pieced.extend_from_slice(piece);
-        self.rest.start += count;
+        let piece = &chunk[self.unconsumed.start..self.unconsumed.start + count];
+        self.reassembly_buffer.extend_from_slice(piece);
+        self.unconsumed.start += count;
     }
 
     fn advance(&mut self, size: usize) {
         self.position += size as u64;
-        if self.pieced.is_empty() {
-            self.rest.start += size;
+        if self.reassembly_buffer.is_empty() {
+            self.unconsumed.start += size;
         } else {
             // The reassembly buffer never holds bytes of the next batch.
-            assert_eq!(self.pieced.len(), size, "a batch in pieces");
-            self.pieced.clear();
+            assert_eq!(self.reassembly_buffer.len(), size, "a batch in pieces");
+            self.reassembly_buffer.clear();
         }
-        if self.rest.is_empty() {
-            self.give_back();
+        if self.unconsumed.is_empty() {
+            self.recycle_buffer();
         }
     }
 
     fn next_chunk(&mut self) -> Result<(), ScanError> {
-        self.give_back();
+        self.recycle_buffer();
         let chunk = self.receive().map_err(ScanError::Io)?;
-        let there = usize::try_from(self.limit - self.taken).unwrap_or(usize::MAX);
-        self.rest = 0..there.min(chunk.len());
-        self.taken += self.rest.len() as u64;
+        let there = usize::try_from(self.limit - self.bytes_received).unwrap_or(usize::MAX);
+        self.unconsumed = 0..there.min(chunk.len());
+        self.bytes_received += self.unconsumed.len() as u64;
         self.chunk = Some(chunk);
         Ok(())
     }
 
     fn receive(&mut self) -> Chunk {
-        let reader = &self.readers[self.given % READERS];
-        self.given += 1;
+        let reader = &self.readers[self.chunks_received % READERS];
+        self.chunks_received += 1;
         let ended = |_| Err(io::Error::from(io::ErrorKind::UnexpectedEof));
         reader.chunks.recv().unwrap_or_else(ended)
     }
 
     /// Returns the current chunk's buffer to its reader thread.
-    fn give_back(&mut self) {
+    fn recycle_buffer(&mut self) {
         if let Some(chunk) = self.chunk.take() {
-            let _ = self.readers[(self.given - 1) % READERS]
+            let _ = self.readers[(self.chunks_received - 1) % READERS]
                 .used
                 .try_send(chunk);
         }
@@ -239,14 +239,14 @@ fn long_files<D: Disk>(
     disk: &D,
     paths: impl Iterator<Item = PathBuf>,
     chunk_bytes: usize,
-) -> Arc<[LongFile]> {
+) -> Arc<[PrefetchedFile]> {
     let mut first_chunk = 0;
     let mut files = Vec::new();
     for path in paths {
         // An unreadable file is left to the plain scanner, which reports the error.
         let bytes = disk.file_bytes(&path).unwrap_or(0);
         if bytes >= (CHUNKS_MIN * chunk_bytes) as u64 {
-            files.push(LongFile {
+            files.push(PrefetchedFile {
                 path,
                 bytes,
                 first_chunk,
@@ -260,7 +260,7 @@ fn long_files<D: Disk>(
 /// Runs reader thread `index`, which reads its round-robin share of the chunks.
 fn read_files<D: Disk>(
     disk: &D,
-    files: &[LongFile],
+    files: &[PrefetchedFile],
     index: usize,
     chunk_bytes: usize,
     chunks: &SyncSender<Chunk>,

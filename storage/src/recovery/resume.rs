@@ -10,22 +10,22 @@
 
 use crate::DerivedState;
 use crate::disk::reserve::{RESERVE_BYTES, write_file_atomically};
-use crate::disk::{Disk, DiskFile, OpenMode, found, standby, write_blocks};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, standby, write_blocks};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::ages::Ages;
 use crate::log::clean_shutdown::remove_clean_shutdown;
 use crate::log::config::LogConfig;
-use crate::log::in_place::{InPlace, OpenSegment, may_lack_room};
-use crate::log::job::if_room;
+use crate::log::in_place::{InPlace, OpenSegment, may_lack_space};
+use crate::log::job::none_if_disk_full;
 use crate::log::known_end::KnownEnd;
 use crate::log::log_writer::{LogWriter, WriterStart};
 use crate::log::scan::read_blocks;
-use crate::log::seal::{SealAt, Unfinished, activate, cut, seal, write_indexes};
+use crate::log::seal::{SealAt, UnsealedSegment, activate, seal, truncate_file, write_indexes};
 use crate::log::segment_index::SegmentIndex;
-use crate::log::spare::{Spare, largest_spare, reuse_spare};
+use crate::log::spare::{SpareSegment, largest_spare, reuse_spare};
 use crate::log::state_file::{LOG_IDENTITY_NAME, PARTITION_METADATA_NAME, write_epoch_checkpoint};
 use crate::log::voter_sets::LoggedSet;
-use crate::recovery::found::{Found, Tail, Torn};
+use crate::recovery::found::{Found, LastSegmentState, Torn};
 use crate::recovery::next_start::check_inodes;
 use crate::segment::{Layout, SPARE_NAME, SegmentFile, block_ceil, block_floor, segment_path};
 use crate::snapshot::info::SnapshotInfo;
@@ -179,7 +179,7 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
     let repair = Repair {
         disk: &disk,
         dir: &config.dir,
-        found: &found,
+        inspection: &found,
     };
     repair.prepare_directory(config.topic_id)?;
     repair.seal_last_but_one()?;
@@ -194,18 +194,19 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
             (None, prepared)
         }
     };
-    let unfinished = repair.write_stale_indexes(continued.as_ref().map(|segment| segment.base))?;
+    let unindexed_segment =
+        repair.write_stale_indexes(continued.as_ref().map(|segment| segment.base))?;
     standby::create_all(&disk, &config.dir).during(Operation::WriteStateFile, &config.dir)?;
     repair.remove_strays()?;
-    let epochs_dropped = repair.settle_epochs()?;
+    let epochs_dropped = repair.rewrite_epoch_checkpoint()?;
     // Write the identity only now, because it switches recovery from Kafka's rules to marks.
-    let (identity, names_voters) = repair.identity()?;
+    let (identity, stores_voter_set) = repair.identity()?;
     let active = match continued {
         Some(segment) => segment,
         None => {
             let spare = prepared.map_or_else(|| repair.next_segment(identity, layout), Ok)?;
             activate(&disk, &config.dir, found.log_end)?;
-            KnownEnd::writing(found.log_end, found.log_end).write(&disk, &config.dir)?;
+            KnownEnd::for_active_segment(found.log_end, found.log_end).write(&disk, &config.dir)?;
             OpenSegment::empty(found.log_end, spare, config.index_interval_bytes)
         }
     };
@@ -229,12 +230,12 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
         identity,
         segments,
         active,
-        unfinished,
+        unindexed_segment,
         epochs: found.epochs.clone(),
         start: found.log_start,
         end: OffsetAndEpoch::new(found.log_end, found.end_epoch),
         voter_sets: found.voter_sets,
-        names_voters,
+        stores_voter_set,
     });
     Ok(OpenedLog {
         voters,
@@ -246,7 +247,7 @@ fn act_on<D: Disk>(disk: D, config: LogConfig, found: Found) -> Result<OpenedLog
         log_end: found.log_end,
         epochs: found.epochs,
         producers: found.producers,
-        earlier_producers: found.earlier_producers,
+        earlier_producers: found.earlier_derived_state,
         report,
     })
 }
@@ -265,7 +266,7 @@ pub(crate) fn newest_voters(found: &Found) -> Vec<LoggedSet> {
 enum Plan<F> {
     /// The last segment is sealed, and a new one begins. On a full disk, the new segment has been
     /// made in advance.
-    Roll(Option<Spare<F>>),
+    Roll(Option<SpareSegment<F>>),
     /// The last segment stays active.
     Continue(InPlace),
 }
@@ -273,7 +274,7 @@ enum Plan<F> {
 struct Repair<'a, D> {
     disk: &'a D,
     dir: &'a Path,
-    found: &'a Found,
+    inspection: &'a Found,
 }
 
 impl<D: Disk> Repair<'_, D> {
@@ -283,11 +284,11 @@ impl<D: Disk> Repair<'_, D> {
             .during(Operation::CreateDir, self.dir)?;
         // The process may have died while renaming the last segment. Make the rename durable before
         // sealing the previous segment or recording the log end.
-        if !self.found.segments.is_empty() && self.found.clean.is_none() {
+        if !self.inspection.segments.is_empty() && self.inspection.clean.is_none() {
             let synced = self.disk.sync_dir(self.dir);
             synced.during(Operation::FlushDir, self.dir)?;
         }
-        if self.found.has_partition_metadata {
+        if self.inspection.has_partition_metadata {
             return Ok(());
         }
         self.write_file(
@@ -303,17 +304,17 @@ impl<D: Disk> Repair<'_, D> {
 
     /// Seals and flushes the second-to-last segment, in case a crash interrupted a roll.
     fn seal_last_but_one(&self) -> Result<(), StorageError> {
-        let Some(&segment) = self.found.segments.iter().rev().nth(1) else {
+        let Some(&segment) = self.inspection.segments.iter().rev().nth(1) else {
             return Ok(());
         };
-        if self.found.clean.is_some() {
+        if self.inspection.clean.is_some() {
             return Ok(());
         }
         let path = segment_path(self.dir, segment, SegmentFile::Log);
         let opened = self.disk.open(&path, OpenMode::Direct);
         let file = opened.during(Operation::Open, &path)?;
-        if let Some((_, position)) = self.found.unsealed {
-            cut(&file, &path, position)?;
+        if let Some((_, position)) = self.inspection.unsealed {
+            truncate_file(&file, &path, position)?;
         }
         file.sync_all().during(Operation::Flush, &path)
     }
@@ -323,12 +324,12 @@ impl<D: Disk> Repair<'_, D> {
     fn rewrite_tail(&self) -> Result<u64, StorageError> {
         let (
             Some(&base),
-            &Tail::Active {
+            &LastSegmentState::Active {
                 durable_position,
                 position,
                 ..
             },
-        ) = (self.found.segments.last(), &self.found.tail)
+        ) = (self.inspection.segments.last(), &self.inspection.tail)
         else {
             return Ok(0);
         };
@@ -348,19 +349,19 @@ impl<D: Disk> Repair<'_, D> {
         wanted: Layout,
         index_interval_bytes: u64,
     ) -> Result<Plan<D::File>, StorageError> {
-        let (Some(&base), Some(identity), Tail::Active { position, .. }) = (
-            self.found.segments.last(),
-            self.found.identity,
-            &self.found.tail,
+        let (Some(&base), Some(identity), LastSegmentState::Active { position, .. }) = (
+            self.inspection.segments.last(),
+            self.inspection.identity,
+            &self.inspection.tail,
         ) else {
             return Ok(Plan::Roll(None));
         };
-        if !may_lack_room(self.disk, self.dir, wanted.file_bytes()) {
+        if !may_lack_space(self.disk, self.dir, wanted.file_bytes()) {
             return Ok(Plan::Roll(None));
         }
         let in_place = InPlace {
             base,
-            end: OffsetAndEpoch::new(self.found.log_end, self.found.end_epoch),
+            end: OffsetAndEpoch::new(self.inspection.log_end, self.inspection.end_epoch),
             identity,
             index_interval_bytes,
         };
@@ -369,7 +370,7 @@ impl<D: Disk> Repair<'_, D> {
         };
         if layout.data_bytes() - position < HEADROOM_BYTES
             && self.write_stale_indexes(Some(base))?.is_none()
-            && let Some(spare) = if_room(self.next_segment(identity, wanted))?
+            && let Some(spare) = none_if_disk_full(self.next_segment(identity, wanted))?
         {
             return Ok(Plan::Roll(Some(spare)));
         }
@@ -383,7 +384,7 @@ impl<D: Disk> Repair<'_, D> {
             segment_path(self.dir, in_place.base, SegmentFile::OffsetIndex),
             segment_path(self.dir, in_place.base, SegmentFile::TimeIndex),
         ] {
-            found(self.disk.remove(&path)).during(Operation::Remove, &path)?;
+            none_if_not_found(self.disk.remove(&path)).during(Operation::Remove, &path)?;
         }
         in_place.run(self.disk, self.dir)
     }
@@ -393,15 +394,15 @@ impl<D: Disk> Repair<'_, D> {
     fn write_stale_indexes(
         &self,
         active: Option<Offset>,
-    ) -> Result<Option<Unfinished<D::File>>, StorageError> {
+    ) -> Result<Option<UnsealedSegment<D::File>>, StorageError> {
         let last = self
-            .found
+            .inspection
             .indexed
             .iter()
             .rfind(|segment| Some(segment.base) != active);
         let mut unfinished = None;
         for indexes in self
-            .found
+            .inspection
             .stale_indexes
             .iter()
             .filter(|indexes| Some(indexes.base) != active)
@@ -416,7 +417,7 @@ impl<D: Disk> Repair<'_, D> {
                 .disk
                 .open(&path, OpenMode::Direct)
                 .during(Operation::Open, &path)?;
-            unfinished = Some(Unfinished {
+            unfinished = Some(UnsealedSegment {
                 file: Arc::new(file),
                 position: segment.end_position,
                 indexes: indexes.clone(),
@@ -427,37 +428,37 @@ impl<D: Disk> Repair<'_, D> {
 
     /// Seals the last segment durably at the recovered end.
     fn seal_tail(&self) -> Result<(), StorageError> {
-        let (Some(&base), Some(position)) = (self.found.segments.last(), self.tail_position())
+        let (Some(&base), Some(position)) = (self.inspection.segments.last(), self.tail_position())
         else {
             return Ok(());
         };
-        if self.found.clean.is_none() {
-            KnownEnd::sealing(self.found.log_end).write(self.disk, self.dir)?;
+        if self.inspection.clean.is_none() {
+            KnownEnd::sealing(self.inspection.log_end).write(self.disk, self.dir)?;
         }
         // An empty one is replaced by the new active segment of the same name.
-        if base < self.found.log_end {
+        if base < self.inspection.log_end {
             let at = SealAt {
                 segment: base,
                 file: None,
                 position,
             };
-            seal(self.disk, self.dir, &self.found.segments, &at)?;
+            seal(self.disk, self.dir, &self.inspection.segments, &at)?;
         }
         Ok(())
     }
 
     fn tail_position(&self) -> Option<u64> {
-        match self.found.tail {
-            Tail::Missing => None,
-            Tail::Sealed { position }
-            | Tail::Active { position, .. }
-            | Tail::Foreign { position, .. } => Some(position),
+        match self.inspection.tail {
+            LastSegmentState::Missing => None,
+            LastSegmentState::Sealed { position }
+            | LastSegmentState::Active { position, .. }
+            | LastSegmentState::Foreign { position, .. } => Some(position),
         }
     }
 
     fn remove_strays(&self) -> Result<(), StorageError> {
-        for path in &self.found.strays {
-            found(self.disk.remove(path)).during(Operation::Remove, path)?;
+        for path in &self.inspection.leftover_files {
+            none_if_not_found(self.disk.remove(path)).during(Operation::Remove, path)?;
         }
         self.disk
             .sync_dir(self.dir)
@@ -465,26 +466,27 @@ impl<D: Disk> Repair<'_, D> {
     }
 
     /// Rewrites the epoch checkpoint to match the batches. Returns the number of entries dropped.
-    fn settle_epochs(&self) -> Result<usize, StorageError> {
-        let stored = self.found.checkpoint.as_ref();
-        if stored == Some(&self.found.epochs) {
+    fn rewrite_epoch_checkpoint(&self) -> Result<usize, StorageError> {
+        let stored = self.inspection.checkpoint.as_ref();
+        if stored == Some(&self.inspection.epochs) {
             return Ok(0);
         }
-        write_epoch_checkpoint(self.disk, self.dir, &self.found.epochs)?;
+        write_epoch_checkpoint(self.disk, self.dir, &self.inspection.epochs)?;
         let before = stored.map_or(0, Vec::len);
-        Ok(before.saturating_sub(self.found.epochs.len()))
+        Ok(before.saturating_sub(self.inspection.epochs.len()))
     }
 
     /// Returns the log identity and whether the log stores its voter set, creating `quorate-log` if
     /// needed. An existing file is left unchanged, so that a downgrade remains possible.
     fn identity(&self) -> Result<(LogIdentity, bool), StorageError> {
-        if let Some(identity) = self.found.identity {
-            return Ok((identity, self.found.names_voters));
+        if let Some(identity) = self.inspection.identity {
+            return Ok((identity, self.inspection.stores_voter_set));
         }
         let path = self.dir.join(LOG_IDENTITY_NAME);
         let id = self.disk.unique_id().during(Operation::Read, &path)?;
         let identity = LogIdentity(id);
-        let names_voters = !self.found.voter_sets.is_empty() || self.found.first_voters.is_some();
+        let names_voters =
+            !self.inspection.voter_sets.is_empty() || self.inspection.first_voters.is_some();
         let content = match names_voters {
             true => encode_log_identity_with_voters(identity),
             false => encode_log_identity(identity),
@@ -498,14 +500,14 @@ impl<D: Disk> Repair<'_, D> {
         &self,
         identity: LogIdentity,
         layout: Layout,
-    ) -> Result<Spare<D::File>, StorageError> {
+    ) -> Result<SpareSegment<D::File>, StorageError> {
         let left = reuse_spare(self.disk, self.dir, layout, identity)?;
-        if self.found.clean.is_none()
+        if self.inspection.clean.is_none()
             && let Some(spare) = &left
         {
             spare.wipe(
                 &self.dir.join(SPARE_NAME),
-                may_lack_room(self.disk, self.dir, 0),
+                may_lack_space(self.disk, self.dir, 0),
             )?;
         }
         match left {
@@ -540,8 +542,10 @@ fn report(
     epochs_dropped: usize,
 ) -> RecoveryReport {
     let torn = match &found.tail {
-        Tail::Active { torn, .. } | Tail::Foreign { torn, .. } => torn.clone(),
-        Tail::Missing | Tail::Sealed { .. } => None,
+        LastSegmentState::Active { torn, .. } | LastSegmentState::Foreign { torn, .. } => {
+            torn.clone()
+        }
+        LastSegmentState::Missing | LastSegmentState::Sealed { .. } => None,
     };
     RecoveryReport {
         dir: dir.to_path_buf(),

@@ -6,9 +6,9 @@
 use crate::disk::Disk;
 use crate::error::RecoveryError;
 use crate::log::log_start::LogStart;
-use crate::log::state_file::{log_names_voters, write_log_names_voters};
+use crate::log::state_file::{declare_voter_set_in_log, log_stores_voter_set};
 use crate::recovery::found::Found;
-use crate::segment::{is_first_snapshot, parse_snapshot_id};
+use crate::segment::{is_bootstrap_snapshot, parse_snapshot_id};
 use crate::snapshot::check::check_snapshot;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot};
 use quorate_format::LogIdentity;
@@ -19,7 +19,7 @@ use std::path::Path;
 ///
 /// Corrupt snapshots are skipped. If no valid one remains and the log does not start at offset 0,
 /// this fails (as in `KafkaRaftLog.recoverAndLoadSnapshots`).
-pub(crate) fn sound_snapshots<D: Disk>(
+pub(crate) fn valid_snapshots<D: Disk>(
     disk: &D,
     dir: &Path,
     names: &[String],
@@ -27,7 +27,7 @@ pub(crate) fn sound_snapshots<D: Disk>(
 ) -> Result<Vec<SnapshotInfo>, RecoveryError> {
     let is_later = |name: &&String| {
         let id = parse_snapshot_id(name);
-        !is_first_snapshot(name) && id.is_some_and(|id| id.offset >= log_start)
+        !is_bootstrap_snapshot(name) && id.is_some_and(|id| id.offset >= log_start)
     };
     let (mut sound, mut fault) = (Vec::new(), None);
     // The names are sorted.
@@ -59,7 +59,7 @@ pub(crate) fn newest_within(snapshots: &[SnapshotInfo], log_end: Offset) -> Opti
 /// Returns whether the file `name` is a corrupt snapshot: one that ends at or after `log_start` but
 /// is missing from the valid snapshots in `sound`.
 pub(crate) fn is_damaged_snapshot(name: &str, sound: &[SnapshotInfo], log_start: Offset) -> bool {
-    let id = parse_snapshot_id(name).filter(|_| !is_first_snapshot(name));
+    let id = parse_snapshot_id(name).filter(|_| !is_bootstrap_snapshot(name));
     id.is_some_and(|id| id.offset >= log_start && sound.iter().all(|sound| sound.id != id))
 }
 
@@ -94,8 +94,8 @@ pub(crate) fn begin_replacing<D: Disk>(
     snapshot: &SnapshotInfo,
 ) -> Result<(), RecoveryError> {
     let set = snapshot.voters.as_ref();
-    if set.is_some_and(|set| !set.voters.is_only_policy()) && !log_names_voters(disk, dir)? {
-        write_log_names_voters(disk, dir, identity)?;
+    if set.is_some_and(|set| !set.voters.is_only_policy()) && !log_stores_voter_set(disk, dir)? {
+        declare_voter_set_in_log(disk, dir, identity)?;
     }
     let start = LogStart {
         at: snapshot.id,

@@ -5,7 +5,7 @@ use crate::disk::Disk;
 use crate::error::{Operation, StorageError};
 use crate::log::history_file::read_history;
 use crate::log::state_file::{PARTITION_METADATA_NAME, QUORUM_STATE_NAME};
-use crate::segment::{is_first_snapshot, parse_segment_name, parse_snapshot_id};
+use crate::segment::{is_bootstrap_snapshot, parse_segment_name, parse_snapshot_id};
 use crate::snapshot::info::{open_snapshot, read_header};
 use quorate_raft::{HistoryId, Offset};
 use std::io;
@@ -65,7 +65,7 @@ pub fn refuse_stray_snapshots<D: Disk>(
     let has_id = history.id != 0;
     let mut is_whole = first_base == Some(Offset(0));
     let is_snapshot =
-        |name: &&String| !is_first_snapshot(name) && parse_snapshot_id(name).is_some();
+        |name: &&String| !is_bootstrap_snapshot(name) && parse_snapshot_id(name).is_some();
     // The names are sorted.
     for path in names.iter().filter(is_snapshot).map(|name| dir.join(name)) {
         let Ok(snapshot) = open_snapshot(disk, &path) else {

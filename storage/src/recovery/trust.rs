@@ -7,7 +7,7 @@
 //! This path never rejects a log. On any mismatch it falls back to the scan in `inspect.rs`.
 
 use crate::disk::{Disk, DiskFile, OpenMode, read_file};
-use crate::log::clean_shutdown::manifest;
+use crate::log::clean_shutdown::directory_checksum;
 use crate::log::derived::{DerivedState, PRODUCERS_FILE_BYTES_MAX};
 use crate::log::index_file::last_entry;
 use crate::log::recovery_point::segment_lengths;
@@ -15,8 +15,8 @@ use crate::log::scan::Scanner;
 use crate::log::segment_index::IndexedSegment;
 use crate::log::state_file::PRODUCERS_NAME;
 use crate::log::voter_sets::{VoterSets, read_voter_sets};
-use crate::recovery::found::{Found, Inspection, Tail};
-use crate::recovery::inspect::{Directory, strays};
+use crate::recovery::found::{Found, Inspection, LastSegmentState};
+use crate::recovery::inspect::{Directory, leftover_files};
 use crate::recovery::snapshot::newest_within;
 use crate::segment::{SegmentFile, segment_path};
 use quorate_raft::{Epoch, Offset};
@@ -37,11 +37,11 @@ pub(crate) fn trust<D: Disk>(
     }
     let path = what.dir.join(PRODUCERS_NAME);
     let stored = read_file(disk, &path, PRODUCERS_FILE_BYTES_MAX).ok()?;
-    let producers = DerivedState::restore_whole(what.producers, end, &stored)?;
+    let producers = DerivedState::restore_if_complete(what.producers, end, &stored)?;
     let voters = read_voter_sets(disk, what.dir).ok()?;
     let lengths = segment_lengths(disk, what.dir, &directory.segments).ok()?;
-    if !marker.knows_groups
-        || Some(manifest(&lengths, &epochs, &stored, &voters)) != marker.manifest
+    if !marker.has_group_offsets
+        || Some(directory_checksum(&lengths, &epochs, &stored, &voters)) != marker.manifest
     {
         return None;
     }
@@ -64,10 +64,10 @@ pub(crate) fn trust<D: Disk>(
         has_partition_metadata: directory.has_partition_metadata,
         identity: directory.identity,
         clean: directory.clean,
-        strays: strays(what.dir, &directory.names, &directory.segments),
+        leftover_files: leftover_files(what.dir, &directory.names, &directory.segments),
         segments: directory.segments.clone(),
         indexed: indexed.collect(),
-        tail: Tail::Sealed { position },
+        tail: LastSegmentState::Sealed { position },
         unsealed: None,
         log_start: directory.log_start,
         snapshot: newest_within(&directory.snapshots, end),
@@ -77,10 +77,10 @@ pub(crate) fn trust<D: Disk>(
         epochs,
         stale_indexes: Vec::new(),
         voter_sets: VoterSets::decode(&voters)?,
-        names_voters: directory.names_voters,
+        stores_voter_set: directory.stores_voter_set,
         first_voters: directory.first_voters.clone(),
         producers,
-        earlier_producers: None,
+        earlier_derived_state: None,
         batches: None,
         read_from: end,
         bytes: lengths.iter().map(|(_, bytes)| bytes).sum(),

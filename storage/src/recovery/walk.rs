@@ -6,12 +6,12 @@ use crate::error::{Context, Fault, Operation, RecoveryError, StateFileError, Sto
 use crate::log::clean_shutdown::CleanShutdown;
 use crate::log::derived::DerivedState;
 use crate::log::index_file::{IndexBuilder, IndexFiles};
-use crate::log::marks::{Marks, any_byte, damage_in_group, identity_in_marks, read_marks};
+use crate::log::marks::{Marks, damage_in_group, has_nonzero_byte, identity_in_marks, read_marks};
 use crate::log::scan::{ScanError, Scanner, WINDOW_BYTES};
 use crate::log::segment_index::{ENTRIES_MAX, IndexedSegment, keep_newest_entries};
 use crate::log::state_file::LOG_IDENTITY_NAME;
 use crate::log::voter_sets::VoterSets;
-use crate::recovery::found::{Inspection, Progress, Tail, Torn};
+use crate::recovery::found::{Inspection, LastSegmentState, Progress, Torn};
 use crate::recovery::read_ahead::ReadAhead;
 use crate::segment::{Layout, SegmentFile, segment_path};
 use quorate_format::{BatchHeader, LogIdentity, Mark};
@@ -40,22 +40,22 @@ pub(crate) struct Walk<'a> {
     /// The latest voter sets scanned.
     pub voter_sets: VoterSets,
     /// The state derived from the batches so far.
-    pub producers: DerivedState,
-    /// The offset below which batches are already reflected in `producers`.
+    pub derived_state: DerivedState,
+    /// The offset below which batches are already reflected in `derived_state`.
     producers_at: Offset,
     pub batches: u64,
     pub bytes: u64,
     /// The reusable read buffer for small segments.
-    window: AlignedBuf,
+    read_buffer: AlignedBuf,
     /// The prefetching reader for large segments.
-    ahead: Option<ReadAhead>,
+    prefetcher: Option<ReadAhead>,
     progress: Progress<'a>,
     /// The value of `bytes` at the last progress report.
     reported_bytes: u64,
 }
 
 /// The log prefix that recovery need not scan, because a recovery checkpoint covers it.
-pub(crate) struct Skipped {
+pub(crate) struct SkippedPrefix {
     /// The number of skipped segments.
     pub segments: usize,
     /// The end offset and last epoch of the skipped segments.
@@ -74,7 +74,7 @@ const PROGRESS_BYTES: u64 = 8 * 1024 * 1024;
 
 /// A segment's position relative to the end of the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum SegmentPosition {
     Before,
     LastButOne,
     Last,
@@ -82,11 +82,11 @@ pub(crate) enum Place {
 
 /// The intact prefix of a scanned segment, and the fault that ended it.
 #[derive(Debug)]
-struct Extent {
+struct IntactPrefix {
     position: u64,
     fault: Option<Fault>,
     /// Whether each expected batch boundary was found.
-    met: Vec<bool>,
+    boundaries_found: Vec<bool>,
     indexes: IndexFiles,
 }
 
@@ -102,9 +102,9 @@ impl<'a> Walk<'a> {
     pub(crate) fn new(
         what: &'a Inspection<'a>,
         log_start: OffsetAndEpoch,
-        (producers, producers_at): (DerivedState, Offset),
+        (derived_state, producers_at): (DerivedState, Offset),
         checkpoint: Option<&'a [EpochStart]>,
-        ahead: Option<ReadAhead>,
+        prefetcher: Option<ReadAhead>,
         progress: Progress<'a>,
     ) -> Self {
         Self {
@@ -117,19 +117,19 @@ impl<'a> Walk<'a> {
             stale_indexes: Vec::new(),
             unsealed: None,
             voter_sets: VoterSets::default(),
-            producers,
+            derived_state,
             producers_at,
             batches: 0,
             bytes: 0,
-            window: AlignedBuf::zeroed(0),
-            ahead,
+            read_buffer: AlignedBuf::zeroed(0),
+            prefetcher,
             progress,
             reported_bytes: 0,
         }
     }
 
     /// Advances the scan past the segments that a recovery checkpoint covers.
-    pub(crate) fn pass_over(&mut self, recovery_point: Skipped) {
+    pub(crate) fn skip_checkpointed(&mut self, recovery_point: SkippedPrefix) {
         (self.next, self.epoch) = (recovery_point.end.offset, recovery_point.end.epoch);
         self.epochs = recovery_point.epochs;
         self.indexed = recovery_point.indexed;
@@ -169,9 +169,9 @@ impl<'a> Walk<'a> {
         &mut self,
         disk: &D,
         base: Offset,
-        place: Place,
+        place: SegmentPosition,
         identity: Option<LogIdentity>,
-    ) -> Result<Tail, RecoveryError> {
+    ) -> Result<LastSegmentState, RecoveryError> {
         let path = segment_path(self.what.dir, base, SegmentFile::Log);
         if base != self.next {
             let from = self.next;
@@ -184,7 +184,7 @@ impl<'a> Walk<'a> {
             return self.foreign(&file, &path, base, disk);
         }
         let file_bytes = file.len().during(Operation::Read, &path)?;
-        let layout = Layout::of_file(file_bytes).filter(|_| place != Place::Before);
+        let layout = Layout::of_file(file_bytes).filter(|_| place != SegmentPosition::Before);
         let marks = match layout {
             Some(layout) => {
                 read_marks(&file, layout, identity, base).during(Operation::Read, &path)?
@@ -195,15 +195,15 @@ impl<'a> Walk<'a> {
             (Marks::Of(mark, before), Some(layout)) => {
                 let marks = (&*mark, before.as_deref());
                 match place {
-                    Place::Last => self.active(&file, &path, base, layout, marks),
-                    _ => self.unsealed(&file, &path, base, layout, marks),
+                    SegmentPosition::Last => self.active(&file, &path, base, layout, marks),
+                    _ => self.scan_unsealed(&file, &path, base, layout, marks),
                 }
             }
             (Marks::OfAnotherLog, _) => Err(self.wrong_identity(&path)),
-            _ if place == Place::Last && identity.is_none() => {
+            _ if place == SegmentPosition::Last && identity.is_none() => {
                 self.foreign(&file, &path, base, disk)
             }
-            _ => match self.sealed(&file, &path, base, disk) {
+            _ => match self.scan_sealed(&file, &path, base, disk) {
                 // Under a wrong identity, an active segment looks like a damaged sealed one.
                 Err(error @ RecoveryError::Corrupt { .. }) if self.what.is_salvage => {
                     let marked = identity_in_marks(&file).during(Operation::Read, &path)?;
@@ -226,20 +226,20 @@ impl<'a> Walk<'a> {
         })
     }
 
-    fn sealed<D: Disk>(
+    fn scan_sealed<D: Disk>(
         &mut self,
         file: &D::File,
         path: &Path,
         base: Offset,
         disk: &D,
-    ) -> Result<Tail, RecoveryError> {
+    ) -> Result<LastSegmentState, RecoveryError> {
         let extent = self.walk(file, path, base, u64::MAX, &[])?;
         if let Some(fault) = extent.fault {
             return Err(fault.corrupt(path));
         }
         self.compare_indexes(disk, extent.indexes);
         let position = extent.position;
-        Ok(Tail::Sealed { position })
+        Ok(LastSegmentState::Sealed { position })
     }
 
     fn foreign<D: Disk>(
@@ -248,25 +248,25 @@ impl<'a> Walk<'a> {
         path: &Path,
         base: Offset,
         disk: &D,
-    ) -> Result<Tail, RecoveryError> {
+    ) -> Result<LastSegmentState, RecoveryError> {
         let extent = self.walk(file, path, base, u64::MAX, &[])?;
         self.compare_indexes(disk, extent.indexes);
         let torn = extent.fault.map(|fault| torn(path, fault));
         let position = extent.position;
-        Ok(Tail::Foreign { position, torn })
+        Ok(LastSegmentState::Foreign { position, torn })
     }
 
     /// Scans a segment that was rolled but not yet sealed. A torn write here counts as corruption.
-    fn unsealed<F: DiskFile>(
+    fn scan_unsealed<F: DiskFile>(
         &mut self,
         file: &F,
         path: &Path,
         base: Offset,
         layout: Layout,
         marks: (&Mark, Option<&Mark>),
-    ) -> Result<Tail, RecoveryError> {
+    ) -> Result<LastSegmentState, RecoveryError> {
         let tail = self.active(file, path, base, layout, marks)?;
-        let Tail::Active { position, torn, .. } = &tail else {
+        let LastSegmentState::Active { position, torn, .. } = &tail else {
             unreachable!("an active segment");
         };
         if let Some(torn) = torn {
@@ -291,7 +291,7 @@ impl<'a> Walk<'a> {
         base: Offset,
         layout: Layout,
         marks: (&Mark, Option<&Mark>),
-    ) -> Result<Tail, RecoveryError> {
+    ) -> Result<LastSegmentState, RecoveryError> {
         let (mark, before) = marks;
         let [durable, end] = self.boundaries(mark, base);
         let data_bytes = layout.data_bytes_before(mark.slots());
@@ -301,12 +301,12 @@ impl<'a> Walk<'a> {
             .fault
             .clone()
             .unwrap_or_else(|| full(extent.position));
-        if !extent.met[0] {
-            return Err(before_mark(extent.position, fault, durable).corrupt(path));
+        if !extent.boundaries_found[0] {
+            return Err(missing_boundary_error(extent.position, fault, durable).corrupt(path));
         }
         if extent.position >= mark.end_position {
-            if !extent.met[1] {
-                return Err(before_mark(extent.position, fault, end).corrupt(path));
+            if !extent.boundaries_found[1] {
+                return Err(missing_boundary_error(extent.position, fault, end).corrupt(path));
             }
         } else {
             // Without a mark of its own the group before was never flushed.
@@ -319,11 +319,11 @@ impl<'a> Walk<'a> {
             }
         }
         let is_torn = extent.position < mark.end_position
-            || any_byte(file, extent.position, data_bytes).during(Operation::Read, path)?;
+            || has_nonzero_byte(file, extent.position, data_bytes).during(Operation::Read, path)?;
         if self.next > base {
             self.stale_indexes.push(extent.indexes);
         }
-        Ok(Tail::Active {
+        Ok(LastSegmentState::Active {
             durable_position: mark.durable_position,
             position: extent.position,
             torn: is_torn.then(|| torn(path, fault)),
@@ -338,10 +338,10 @@ impl<'a> Walk<'a> {
         base: Offset,
         limit: u64,
         awaited: &[Boundary],
-    ) -> Result<Extent, RecoveryError> {
+    ) -> Result<IntactPrefix, RecoveryError> {
         let limit = limit.min(file.len().during(Operation::Read, path)?);
         // Move the reader out of `self`, so that both can be borrowed mutably.
-        let mut ahead = self.ahead.take();
+        let mut ahead = self.prefetcher.take();
         let maps = Some(base) < self.what.mapped_below;
         let is_ahead = !maps && (ahead.as_mut()).is_some_and(|ahead| ahead.open(path, limit));
         let see = |header: &BatchHeader, batch: &[u8], control: &mut Vec<u8>| {
@@ -356,7 +356,7 @@ impl<'a> Walk<'a> {
                 self.walk_over(next, path, base, awaited)
             }
             _ => {
-                let window = mem::replace(&mut self.window, AlignedBuf::zeroed(0));
+                let window = mem::replace(&mut self.read_buffer, AlignedBuf::zeroed(0));
                 let scanner = Scanner::reusing(window, file, 0, limit, WINDOW_BYTES);
                 let mut scanner = scanner.during(Operation::Read, path)?.mapping(maps);
                 let next = |control: &mut _| {
@@ -366,11 +366,11 @@ impl<'a> Walk<'a> {
                     }))
                 };
                 let extent = self.walk_over(next, path, base, awaited);
-                self.window = scanner.into_window();
+                self.read_buffer = scanner.into_buffer();
                 extent
             }
         };
-        self.ahead = ahead;
+        self.prefetcher = ahead;
         extent
     }
 
@@ -382,7 +382,7 @@ impl<'a> Walk<'a> {
         path: &Path,
         base: Offset,
         awaited: &[Boundary],
-    ) -> Result<Extent, RecoveryError> {
+    ) -> Result<IntactPrefix, RecoveryError> {
         let mut indexes = IndexBuilder::new(base, self.what.index_interval_bytes);
         let mut indexed = IndexedSegment::new(base);
         let mut met = Vec::new();
@@ -392,7 +392,7 @@ impl<'a> Walk<'a> {
             let position = indexed.end_position;
             match next(&mut control) {
                 Ok(Some(header)) => {
-                    if let Err(fault) = self.check_place(&header, position, base) {
+                    if let Err(fault) = self.check_offset_and_epoch(&header, position, base) {
                         break Some(fault);
                     }
                     self.check_epoch_is_known(&header)?;
@@ -400,8 +400,8 @@ impl<'a> Walk<'a> {
                     indexes.add(&header, position);
                     indexed.add(header.base_offset, position, end_position);
                     self.advance(&header, &control);
-                    // This must follow `check_place`, because the CRC does not cover a batch's
-                    // offset.
+                    // This must follow `check_offset_and_epoch`, because the CRC does not cover a
+                    // batch's offset.
                     self.voter_sets.observe(&header, &control);
                     if self.bytes - self.reported_bytes >= PROGRESS_BYTES {
                         self.report_progress(path);
@@ -427,10 +427,10 @@ impl<'a> Walk<'a> {
             self.indexed.push(indexed);
             keep_newest_entries(&mut self.indexed, ENTRIES_MAX);
         }
-        Ok(Extent {
+        Ok(IntactPrefix {
             position,
             fault,
-            met: awaited
+            boundaries_found: awaited
                 .iter()
                 .map(|boundary| met.contains(boundary))
                 .collect(),
@@ -481,7 +481,12 @@ impl<'a> Walk<'a> {
     }
 
     /// Checks a batch's base offset and epoch, which its CRC does not cover.
-    fn check_place(&self, header: &BatchHeader, position: u64, base: Offset) -> Result<(), Fault> {
+    fn check_offset_and_epoch(
+        &self,
+        header: &BatchHeader,
+        position: u64,
+        base: Offset,
+    ) -> Result<(), Fault> {
         let fault = |expected: String, found: String| {
             Err(Fault {
                 position,
@@ -537,7 +542,7 @@ impl<'a> Walk<'a> {
             });
         }
         if header.base_offset >= self.producers_at {
-            self.producers.follow(Instant(0), header, control);
+            self.derived_state.follow(Instant(0), header, control);
         }
         self.epoch = header.epoch;
         self.next = header.end_offset();
@@ -601,7 +606,7 @@ fn full(position: u64) -> Fault {
 
 /// Returns the error to report when the scan did not find the expected batch `boundary`. If the
 /// scan stopped before that position, this is the scan's own `fault`.
-fn before_mark(position: u64, fault: Fault, boundary: Boundary) -> Fault {
+fn missing_boundary_error(position: u64, fault: Fault, boundary: Boundary) -> Fault {
     if position < boundary.position {
         return fault;
     }

@@ -47,7 +47,7 @@ impl BatchOrder {
         }
     }
 
-    fn see(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
+    fn accept_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), Fault> {
         self.check(header, batch)?;
         self.position += header.size as u64;
         Ok(())
@@ -141,7 +141,9 @@ fn scan_batches<D: Disk>(
     loop {
         match scanner.next() {
             Ok(Some(batch)) => {
-                order.see(&batch.header, batch.bytes).map_err(corrupt)?;
+                order
+                    .accept_batch(&batch.header, batch.bytes)
+                    .map_err(corrupt)?;
                 see(&batch.header, batch.bytes)?;
             }
             Ok(None) => return order.end().map_err(corrupt),
@@ -164,17 +166,18 @@ fn scan_batches<D: Disk>(
 pub(crate) struct StreamCheck {
     order: BatchOrder,
     /// The buffered bytes of an incomplete batch.
-    rest: Vec<u8>,
+    partial_batch: Vec<u8>,
 }
 
 impl StreamCheck {
     pub(crate) fn see(&mut self, bytes: &[u8]) -> Result<(), Fault> {
-        self.rest.extend_from_slice(bytes);
+        self.partial_batch.extend_from_slice(bytes);
         let mut at = 0;
         loop {
-            match BatchHeader::parse_whole(&self.rest[at..]) {
+            match BatchHeader::parse_whole(&self.partial_batch[at..]) {
                 Ok(header) => {
-                    self.order.see(&header, &self.rest[at..at + header.size])?;
+                    self.order
+                        .accept_batch(&header, &self.partial_batch[at..at + header.size])?;
                     at += header.size;
                 }
                 Err(BatchError::Cut { .. }) => break,
@@ -185,12 +188,12 @@ impl StreamCheck {
                 }
             }
         }
-        self.rest.drain(..at);
+        self.partial_batch.drain(..at);
         Ok(())
     }
 
     pub(crate) fn end(&self) -> Result<(), Fault> {
-        match self.rest.is_empty() {
+        match self.partial_batch.is_empty() {
             true => self.order.end(),
             false => Err(self
                 .order

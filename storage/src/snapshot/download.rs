@@ -3,11 +3,11 @@
 //! Batches are validated as they arrive, so no long check is needed at the end. The file is renamed
 //! into place once it is complete and durable. Only one download runs at a time.
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, write_all};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, write_all};
 use crate::error::{Context, Fault, Operation, RecoveryError, StorageError};
 use crate::snapshot::check::StreamCheck;
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, path_of};
-use crate::snapshot::room::create_in_room;
+use crate::snapshot::room::create_from_reserve;
 use bytes::Bytes;
 use quorate_raft::OffsetAndEpoch;
 use std::path::{Path, PathBuf};
@@ -82,7 +82,7 @@ impl Download {
         let names = disk.list(dir).during(Operation::List, dir)?;
         for name in names.iter().filter(|name| name.ends_with(LOADING_SUFFIX)) {
             let path = dir.join(name);
-            found(disk.remove(&path)).during(Operation::Remove, &path)?;
+            none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl Download {
         let file = match self.stored {
             0 => {
                 Self::remove_unfinished(disk, &self.dir)?;
-                create_in_room(disk, &part)
+                create_from_reserve(disk, &part)
             }
             _ => disk.open(&part, OpenMode::Update),
         };

@@ -3,7 +3,7 @@
 //! In a quorum, the leader supplies both cutoff offsets. Without them the plan uses local snapshot
 //! and segment times, which is correct only for an unreplicated log.
 
-use crate::disk::{Disk, DiskFile, OpenMode, found, read_full};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found, read_full};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::ages::Ages;
 use crate::segment::{SegmentFile, segment_path};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 /// The maximum number of earlier snapshots listed in a header.
-const EARLIER_MAX: usize = 1000;
+const EARLIER_SNAPSHOTS_MAX: usize = 1000;
 
 impl SnapshotPlan {
     /// Expires the records before `end` regardless of timestamps, under the `delete` policy.
@@ -53,14 +53,14 @@ impl SnapshotPlan {
 
     /// Returns the end offsets and creation times of past snapshots and of the new one, which ends
     /// at `end`. Among the entries older than `delete.retention.ms`, only the newest is kept.
-    pub(super) fn earlier(&self, end: Offset) -> Vec<(Offset, i64)> {
+    pub(super) fn snapshot_times(&self, end: Offset) -> Vec<(Offset, i64)> {
         let known = self.previous.iter().flat_map(|previous| &previous.earlier);
         let mut earlier: Vec<(Offset, i64)> = known.copied().collect();
         earlier.push((end, self.now_ms));
         let is_old = |(_, made_ms): &(Offset, i64)| self.has_expired(*made_ms);
         let old = earlier.iter().rposition(is_old).unwrap_or(0);
         earlier.drain(..old);
-        if earlier.len() > EARLIER_MAX {
+        if earlier.len() > EARLIER_SNAPSHOTS_MAX {
             // Keep the later entry of each pair, which can only lengthen retention.
             let mut number = earlier.len();
             earlier.retain(|_| {
@@ -91,9 +91,9 @@ impl SnapshotPlan {
     /// `retention.bytes` or the leader has held them for `retention.ms`.
     pub(super) fn surplus_end(&self) -> Offset {
         let mut end = self.expired_end;
-        let mut bytes = self.index.least_bytes();
+        let mut bytes = self.index.size_lower_bound();
         let limit = u64::try_from(self.policy.retention_bytes).unwrap_or(u64::MAX);
-        for (_, next, segment_bytes) in self.index.followed_segments() {
+        for (_, next, segment_bytes) in self.index.inactive_segments() {
             bytes = bytes.saturating_sub(segment_bytes);
             if next > self.committed || bytes < limit {
                 break;
@@ -119,7 +119,7 @@ impl SnapshotPlan {
         if self.previous.as_ref().is_some_and(stays) {
             return Ok(start);
         }
-        for (base, next, _) in self.index.followed_segments() {
+        for (base, next, _) in self.index.inactive_segments() {
             if next <= start {
                 continue;
             }
@@ -139,7 +139,8 @@ fn newest_time<D: Disk>(disk: &D, dir: &Path, base: Offset) -> Result<Option<i64
     /// The size of a `.timeindex` entry.
     const ENTRY_BYTES: u64 = 12;
     let path = segment_path(dir, base, SegmentFile::TimeIndex);
-    let file = found(disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
+    let file =
+        none_if_not_found(disk.open(&path, OpenMode::Read)).during(Operation::Open, &path)?;
     let Some(file) = file else {
         return Ok(None);
     };

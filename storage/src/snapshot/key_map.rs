@@ -36,7 +36,7 @@ impl KeyMap {
     }
 
     /// Returns whether the map has capacity for `keys` additional keys.
-    pub(crate) fn has_room(&self, keys: usize) -> bool {
+    pub(crate) fn has_capacity(&self, keys: usize) -> bool {
         // A search for a missing key ends only at a free slot.
         self.used + keys <= self.slots.len() - (self.slots.len() / 4).max(1)
     }
@@ -80,7 +80,7 @@ impl KeyMap {
     pub(crate) fn insert(&mut self, key: &[u8], offset: Offset) {
         let (at, mut slot) = self.find(key);
         if slot[3] == 0 {
-            assert!(self.has_room(1), "more keys than were allowed for");
+            assert!(self.has_capacity(1), "more keys than were allowed for");
             self.used += 1;
         }
         let relative = u32::try_from(offset.0 - self.first.0 + 1);
@@ -111,6 +111,6 @@ mod tests {
             assert_eq!(map.get(&key.to_be_bytes()), Some(Offset(2500 + key)));
         }
         assert_eq!(map.get(b"another"), None);
-        assert!(!map.has_room(2));
+        assert!(!map.has_capacity(2));
     }
 }

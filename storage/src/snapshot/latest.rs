@@ -19,14 +19,14 @@ impl Latest {
     }
 
     /// Returns the word index and bit mask that represent `offset` in the bitset.
-    fn place(&self, offset: Offset) -> (usize, u64) {
+    fn bit_position(&self, offset: Offset) -> (usize, u64) {
         let index = usize::try_from(offset.0 - self.first.0).expect("an offset in range");
         (index / 64, 1 << (index % 64))
     }
 
     /// Adds `offset` to the set.
     pub(crate) fn add(&mut self, offset: Offset) {
-        let (word, bit) = self.place(offset);
+        let (word, bit) = self.bit_position(offset);
         if word >= self.bits.len() {
             self.bits.resize(word + 1, 0);
         }
@@ -35,7 +35,7 @@ impl Latest {
 
     /// Returns whether the set contains `offset`.
     pub(crate) fn has(&self, offset: Offset) -> bool {
-        let (word, bit) = self.place(offset);
+        let (word, bit) = self.bit_position(offset);
         self.bits.get(word).is_some_and(|bits| bits & bit != 0)
     }
 

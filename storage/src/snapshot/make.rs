@@ -12,7 +12,7 @@ mod pieces;
 mod summary;
 mod uncompacted;
 
-use crate::disk::{Disk, OpenMode, found};
+use crate::disk::{Disk, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, ReadError, StorageError};
 use crate::log::ages::Ages;
 use crate::log::derived::DerivedState;
@@ -112,7 +112,7 @@ impl SnapshotPlan {
             producers,
             now_ms,
             keys_max: KEYS_MAX,
-            held_bytes_max: compaction::HELD_BYTES_MAX,
+            held_bytes_max: compaction::BUFFERED_BYTES_MAX,
             outline: None,
             is_late: false,
             expired_end: Offset(0),
@@ -269,7 +269,7 @@ impl SnapshotPlan {
         let new_keys = if self.policy.cleanup == Cleanup::Compact {
             Some(self.read_keys(disk, &mut summary, limit, pace)?)
         } else {
-            self.pass_deleted(disk, &mut summary, limit, pace)?;
+            self.apply_expired_batches(disk, &mut summary, limit, pace)?;
             None
         };
         if summary.end.offset <= self.start() && !rewrites {
@@ -278,7 +278,7 @@ impl SnapshotPlan {
         let path = path_of(self.index.dir(), summary.end);
         // Never overwrite an existing snapshot, because peers may be downloading it.
         if !rewrites
-            && found(disk.file_bytes(&path))
+            && none_if_not_found(disk.file_bytes(&path))
                 .during(Operation::Read, &path)?
                 .is_some()
         {
@@ -292,14 +292,14 @@ impl SnapshotPlan {
         }
         let header = self.header(disk, &summary);
         let dir = self.index.dir();
-        let path = SnapshotWriter::<D>::usual_path(dir, summary.end);
+        let path = SnapshotWriter::<D>::default_path(dir, summary.end);
         let mut writer = SnapshotWriter::create(disk, dir, path, header)?;
         let written = match new_keys {
             Some(new) => self.write_records(disk, &summary, new, &mut writer, pace),
             None => self.write_state(pace, |piece| writer.add_for_state(piece)),
         };
         if let Err(error) = written {
-            writer.give_up();
+            writer.abort();
             return Err(error);
         }
         if self.is_mutant(SnapshotMutant::NotFlushed) {
@@ -359,7 +359,7 @@ impl SnapshotPlan {
                     .snapshot_newest(summary.end.offset),
                 false => summary.state.snapshot_newest(summary.end.offset),
             }),
-            earlier: self.earlier(summary.end.offset),
+            earlier: self.snapshot_times(summary.end.offset),
             first_tombstone: Some(Offset(i64::MAX)),
             tombstones_from: Some(match self.policy.cleanup {
                 // Retention removes keys without tombstones, so every watch that has not read up

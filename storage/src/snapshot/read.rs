@@ -5,7 +5,7 @@ use crate::error::{Context, Operation, ReadError, ReadFault, StorageError};
 use crate::log::read::Reader;
 use crate::log::scan::ScanError;
 use crate::snapshot::info::{SnapshotInfo, path_of};
-use crate::snapshot::scan::{Parts, SnapshotScanner};
+use crate::snapshot::scan::{ChecksumRegions, SnapshotScanner};
 use bytes::Bytes;
 use quorate_format::StateBatch;
 use quorate_raft::Offset;
@@ -16,17 +16,17 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug)]
 pub struct SnapshotRead {
     path: PathBuf,
-    parts: Parts,
+    parts: ChecksumRegions,
     mode: OpenMode,
     reader: Reader,
     /// The file range whose batches are validated before any data is returned.
-    checked: Range<u64>,
-    wanted: Wanted,
+    validated_range: Range<u64>,
+    wanted: RequestedRange,
     bytes_max: usize,
 }
 
 #[derive(Clone, Debug)]
-enum Wanted {
+enum RequestedRange {
     /// The batches that hold these offsets.
     Records(Range<Offset>),
     /// The bytes of the file from this position on.
@@ -50,11 +50,11 @@ impl SnapshotRead {
         let entry = before.checked_sub(1).map(|at| snapshot.index[at].1);
         Self {
             path: path_of(dir, snapshot.id),
-            parts: Parts::of(snapshot),
+            parts: ChecksumRegions::of(snapshot),
             mode: OpenMode::Read,
             reader: Reader::Node,
-            checked: entry.unwrap_or(snapshot.data.0)..snapshot.data.1,
-            wanted: Wanted::Records(from..below),
+            validated_range: entry.unwrap_or(snapshot.data.0)..snapshot.data.1,
+            wanted: RequestedRange::Records(from..below),
             bytes_max,
         }
     }
@@ -64,14 +64,14 @@ impl SnapshotRead {
     pub fn part(dir: &Path, snapshot: &SnapshotInfo, position: u64, bytes_max: usize) -> Self {
         let left = snapshot.bytes.saturating_sub(position);
         let bytes_max = usize::try_from(left).unwrap_or(usize::MAX).min(bytes_max);
-        let parts = Parts::of(snapshot);
+        let parts = ChecksumRegions::of(snapshot);
         Self {
             path: path_of(dir, snapshot.id),
-            checked: parts.beginning_in(position..position + bytes_max as u64),
+            validated_range: parts.beginning_in(position..position + bytes_max as u64),
             parts,
             mode: OpenMode::Read,
             reader: Reader::Node,
-            wanted: Wanted::Bytes(position),
+            wanted: RequestedRange::Bytes(position),
             bytes_max,
         }
     }
@@ -97,7 +97,7 @@ impl SnapshotRead {
     pub fn check(dir: &Path, snapshot: &SnapshotInfo, range: Range<u64>) -> Self {
         let mut read = Self::part(dir, snapshot, 0, 0);
         let start = read.parts.start_of(range.start);
-        read.checked = read.parts.beginning_in(start..range.end);
+        read.validated_range = read.parts.beginning_in(start..range.end);
         read.mode = OpenMode::ReadDirect;
         read
     }
@@ -120,8 +120,8 @@ impl SnapshotRead {
     /// Returns `Gone` if the snapshot was removed, or an error for corruption or failed I/O.
     pub fn run<D: Disk>(&self, disk: &D) -> Result<Bytes, ReadError> {
         let (offset, window) = match &self.wanted {
-            Wanted::Records(offsets) => (offsets.start, self.bytes_max + 16 * 1024),
-            Wanted::Bytes(_) => (Offset(0), usize::MAX),
+            RequestedRange::Records(offsets) => (offsets.start, self.bytes_max + 16 * 1024),
+            RequestedRange::Bytes(_) => (Offset(0), usize::MAX),
         };
         let file = match disk.open(&self.path, self.mode) {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
@@ -130,11 +130,16 @@ impl SnapshotRead {
             }
             file => file.during(Operation::Open, &self.path)?,
         };
-        let scanner = SnapshotScanner::new(&file, self.parts.clone(), self.checked.clone(), window);
+        let scanner = SnapshotScanner::new(
+            &file,
+            self.parts.clone(),
+            self.validated_range.clone(),
+            window,
+        );
         let scanner = scanner.during(Operation::Read, &self.path)?;
         match &self.wanted {
-            Wanted::Records(offsets) => self.read_batches(scanner, offsets),
-            Wanted::Bytes(position) => {
+            RequestedRange::Records(offsets) => self.read_batches(scanner, offsets),
+            RequestedRange::Bytes(position) => {
                 self.check_batches(scanner)?;
                 let mut bytes = vec![0; self.bytes_max];
                 let read = read_full(&file, &mut bytes, *position);

@@ -5,8 +5,8 @@
 //! takes over. Startup removes it like other `.tmp` files.
 
 use crate::disk::replace::is_no_room;
-use crate::disk::reserve::{self, SNAPSHOT_ROOM_NAME as ROOM_NAME};
-use crate::disk::{Disk, DiskFile, OpenMode, found};
+use crate::disk::reserve::{self, SNAPSHOT_RESERVE_NAME};
+use crate::disk::{Disk, DiskFile, OpenMode, none_if_not_found};
 use crate::error::{Context, Operation, StorageError};
 use std::io;
 use std::ops::RangeInclusive;
@@ -24,14 +24,14 @@ pub fn keep_snapshot_room<D: Disk>(
     held: u64,
     wanted: RangeInclusive<u64>,
 ) -> Result<u64, StorageError> {
-    let path = dir.join(ROOM_NAME);
+    let path = dir.join(SNAPSHOT_RESERVE_NAME);
     let (least, most) = wanted.into_inner();
     let _alone = reserve::lock(dir);
     if most == 0 {
-        found(disk.remove(&path)).during(Operation::Remove, &path)?;
+        none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         return Ok(0);
     }
-    let file = match found(disk.open(&path, OpenMode::Update)) {
+    let file = match none_if_not_found(disk.open(&path, OpenMode::Update)) {
         Ok(None) => disk.open(&path, OpenMode::Create).map(Some),
         opened => opened,
     };
@@ -55,9 +55,9 @@ pub fn keep_snapshot_room<D: Disk>(
 
 /// Creates the snapshot file `part` from the reserved space. The caller must set its final length
 /// to free the remainder.
-pub(crate) fn create_in_room<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
+pub(crate) fn create_from_reserve<D: Disk>(disk: &D, part: &Path) -> io::Result<D::File> {
     let _alone = reserve::lock(part.parent().unwrap_or(part));
-    match found(disk.rename(&part.with_file_name(ROOM_NAME), part))? {
+    match none_if_not_found(disk.rename(&part.with_file_name(SNAPSHOT_RESERVE_NAME), part))? {
         Some(()) => disk.open(part, OpenMode::Update),
         None => disk.open(part, OpenMode::Create),
     }
@@ -72,7 +72,7 @@ mod tests {
     fn vote_takes_the_room_if_the_reserve_is_gone() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
-        disk.put(&dir.join(ROOM_NAME), &vec![0; 1 << 20]);
+        disk.put(&dir.join(SNAPSHOT_RESERVE_NAME), &vec![0; 1 << 20]);
         disk.limit_room(Some(disk.used_room()));
         reserve::write_file_atomically(&disk, dir, "quorum-state", b"vote").unwrap();
         let names = ["quorum-state", reserve::RESERVE_NAME];
@@ -93,8 +93,8 @@ mod tests {
         assert_eq!(keep(11, 0, wanted()), 10);
         assert_eq!(keep(9, 5 << 20, wanted()), 5);
         assert_eq!(keep(9, 0, wanted()), 0);
-        assert_eq!(disk.list(dir).unwrap(), [ROOM_NAME]);
-        create_in_room(&disk, &dir.join("part")).unwrap();
+        assert_eq!(disk.list(dir).unwrap(), [SNAPSHOT_RESERVE_NAME]);
+        create_from_reserve(&disk, &dir.join("part")).unwrap();
         assert_eq!(disk.list(dir).unwrap(), ["part"]);
     }
 }

@@ -5,7 +5,7 @@
 //! part before its first batch is returned. Kafka's snapshots have no index and are one part.
 
 use crate::disk::DiskFile;
-use crate::log::scan::{ScanError, Scanned, Scanner};
+use crate::log::scan::{ScanError, ScannedBatch, Scanner};
 use crate::snapshot::info::SnapshotInfo;
 use quorate_format::{BatchError, place_sum};
 use quorate_raft::Offset;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// The division of a snapshot file into separately checksummed regions: the header (number 0), one
 /// region per index entry, and the footer.
 #[derive(Clone, Debug)]
-pub(crate) struct Parts {
+pub(crate) struct ChecksumRegions {
     index: Arc<Vec<(Offset, u64)>>,
     sums: Arc<Vec<u32>>,
     end: Offset,
@@ -24,7 +24,7 @@ pub(crate) struct Parts {
     bytes: u64,
 }
 
-impl Parts {
+impl ChecksumRegions {
     pub(crate) fn of(snapshot: &SnapshotInfo) -> Self {
         Self {
             index: Arc::clone(&snapshot.index),
@@ -73,7 +73,7 @@ impl Parts {
 /// Reads the batches of a snapshot in their order.
 pub(crate) struct SnapshotScanner<'a, F> {
     scanner: Scanner<&'a F>,
-    parts: Parts,
+    parts: ChecksumRegions,
     /// The number of the next checksummed region of the file to validate.
     part: usize,
     limit: u64,
@@ -86,7 +86,7 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
     /// Returns `InvalidData` if the file size differs from the snapshot's.
     pub(crate) fn new(
         file: &'a F,
-        parts: Parts,
+        parts: ChecksumRegions,
         range: Range<u64>,
         bytes: usize,
     ) -> io::Result<Self> {
@@ -96,7 +96,7 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
             return Err(io::Error::new(io::ErrorKind::InvalidData, fault));
         }
         Ok(Self {
-            scanner: Scanner::of_some(file, range.start, range.end, bytes)?,
+            scanner: Scanner::with_size_hint(file, range.start, range.end, bytes)?,
             part: parts.count_before(range.start),
             parts,
             limit: range.end,
@@ -106,7 +106,7 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
     /// Creates a scanner over the batches between header and footer.
     pub(crate) fn of_records(file: &'a F, snapshot: &SnapshotInfo) -> io::Result<Self> {
         let (start, end) = snapshot.data;
-        Self::new(file, Parts::of(snapshot), start..end, usize::MAX)
+        Self::new(file, ChecksumRegions::of(snapshot), start..end, usize::MAX)
     }
 
     /// Returns the position of the next batch, or of the invalid batch after an error.
@@ -115,10 +115,10 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
     }
 
     /// Returns the next batch; `None` at the end of the range.
-    pub(crate) fn next(&mut self) -> Result<Option<Scanned<'_>>, ScanError> {
+    pub(crate) fn next(&mut self) -> Result<Option<ScannedBatch<'_>>, ScanError> {
         let position = self.position();
         if position < self.limit && position == self.parts.start(self.part) {
-            let checked = self.check_places();
+            let checked = self.check_offsets_and_epochs();
             self.scanner.seek(position);
             checked?;
             self.part += 1;
@@ -127,7 +127,7 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
     }
 
     /// Validates the batch offsets and epochs in the next checksummed region of the file.
-    fn check_places(&mut self) -> Result<(), ScanError> {
+    fn check_offsets_and_epochs(&mut self) -> Result<(), ScanError> {
         let end = self.parts.start(self.part + 1);
         self.scanner.read_ahead_to(end)?;
         let offsets = self.parts.offsets(self.part);

@@ -61,27 +61,28 @@ impl StateSave {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .take();
-        let mut pieces = Pieces {
+        let mut pieces = ChunkWriter {
             piece: Vec::new(),
             digester: Digester::default(),
             store,
             failure: None,
         };
-        let saved = save.expect("a view is written once")(&mut pieces).and_then(|()| pieces.pass());
+        let saved =
+            save.expect("a view is written once")(&mut pieces).and_then(|()| pieces.store_chunk());
         pieces.failure.map_or(Ok(()), Err)?;
         Ok(saved.map(|()| _ = self.digest.set(pieces.digester.finish())))
     }
 }
 
-struct Pieces<F, E> {
+struct ChunkWriter<F, E> {
     piece: Vec<u8>,
     digester: Digester,
     store: F,
     failure: Option<E>,
 }
 
-impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<F, E> {
-    fn pass(&mut self) -> io::Result<()> {
+impl<F: FnMut(&[u8]) -> Result<(), E>, E> ChunkWriter<F, E> {
+    fn store_chunk(&mut self) -> io::Result<()> {
         self.failure = self
             .failure
             .take()
@@ -95,10 +96,10 @@ impl<F: FnMut(&[u8]) -> Result<(), E>, E> Pieces<F, E> {
     }
 }
 
-impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for Pieces<F, E> {
+impl<F: FnMut(&[u8]) -> Result<(), E>, E> Write for ChunkWriter<F, E> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.piece.len() == PIECE_BYTES {
-            self.pass()?;
+            self.store_chunk()?;
         }
         let count = bytes.len().min(PIECE_BYTES - self.piece.len());
         self.piece.extend_from_slice(&bytes[..count]);
@@ -137,7 +138,7 @@ pub struct StateReader<'a> {
     piece: io::Cursor<Vec<u8>>,
     batch: Vec<u8>,
     /// Whether `batch` holds a log batch that has been read but not yet returned to the caller.
-    is_ahead: bool,
+    has_pending_batch: bool,
 }
 
 impl StateReader<'_> {
@@ -147,14 +148,12 @@ impl StateReader<'_> {
     /// Fails if the snapshot cannot be read.
     pub fn next_batch(&mut self) -> io::Result<Option<&[u8]>> {
         while self.next_piece()? {}
-        Ok(
-            Some(&self.batch[..])
-                .filter(|batch| mem::take(&mut self.is_ahead) && !batch.is_empty()),
-        )
+        Ok(Some(&self.batch[..])
+            .filter(|batch| mem::take(&mut self.has_pending_batch) && !batch.is_empty()))
     }
 
     fn next_piece(&mut self) -> io::Result<bool> {
-        if !self.is_ahead {
+        if !self.has_pending_batch {
             (self.scan)(&mut self.batch)?;
             self.steps.advance(self.batch.len());
             match StateBatch::decode(&self.batch) {
@@ -162,10 +161,10 @@ impl StateReader<'_> {
                     bytes.clone_into(self.piece.get_mut());
                     self.piece.set_position(0);
                 }
-                _ => self.is_ahead = true,
+                _ => self.has_pending_batch = true,
             }
         }
-        Ok(!self.is_ahead)
+        Ok(!self.has_pending_batch)
     }
 }
 
@@ -230,7 +229,7 @@ pub fn read_state<D: Disk, T>(
         digest: digester.finish(),
         piece: io::Cursor::default(),
         batch: Vec::new(),
-        is_ahead: false,
+        has_pending_batch: false,
     }))
 }
 

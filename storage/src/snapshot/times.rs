@@ -30,7 +30,7 @@ const INDEX_BYTES_MAX: usize = 64 << 20;
 
 /// The time index of a segment or snapshot, sorted by offset. Each entry holds an offset and the
 /// largest timestamp of the records before it.
-type Bounds = Vec<(Offset, i64)>;
+type TimeBounds = Vec<(Offset, i64)>;
 
 /// The record that a search looks for. Control records never match.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,7 +59,7 @@ pub struct TimeIndex {
     /// The largest timestamp of each segment with a sound `.timeindex`.
     largest: BTreeMap<Offset, i64>,
     /// In-memory time indexes for segments without a usable `.timeindex`, built by scanning them.
-    scanned: BTreeMap<Offset, Bounds>,
+    scanned: BTreeMap<Offset, TimeBounds>,
 }
 
 /// A search for a record by timestamp.
@@ -98,7 +98,7 @@ impl Best {
     }
 
     /// Updates the best match from the batches in `bytes` and returns their end offset.
-    fn see(&mut self, bytes: &[u8]) -> Option<Offset> {
+    fn scan_batches(&mut self, bytes: &[u8]) -> Option<Offset> {
         let mut decompressor = std::mem::take(&mut self.decompressor);
         let mut end = None;
         for (header, range) in batches(bytes).flatten() {
@@ -146,9 +146,9 @@ impl TimeSearch {
             decompressor: Decompressor::new(),
         };
         for bytes in &self.unflushed {
-            best.see(bytes);
+            best.scan_batches(bytes);
         }
-        for (part, is_sealed) in self.likeliest_first(self.parts()) {
+        for (part, is_sealed) in self.likeliest_first(self.readable_ranges()) {
             let largest = known.largest.get(&part.start).copied();
             if !best.is_beaten_by(part.start, largest.unwrap_or(i64::MAX)) {
                 continue;
@@ -162,7 +162,7 @@ impl TimeSearch {
             for (mut span, bound) in self.likeliest_first(bounds.into_iter().map(span).collect()) {
                 while !span.is_empty() && best.is_beaten_by(span.start, bound) {
                     let bytes = self.read(disk, &span, READ_BYTES)?;
-                    span.start = best.see(&bytes).unwrap_or(span.end);
+                    span.start = best.scan_batches(&bytes).unwrap_or(span.end);
                 }
             }
         }
@@ -179,12 +179,12 @@ impl TimeSearch {
 
     /// Returns the readable offset ranges of the snapshot and of each segment. Each range has a
     /// flag that is set if a complete `.timeindex` file should exist for it.
-    fn parts(&self) -> Vec<(Range<Offset>, bool)> {
+    fn readable_ranges(&self) -> Vec<(Range<Offset>, bool)> {
         let end = self.readable.end.min(self.index.flushed_end());
         let start = self.segments_start();
         let last = self.index.segment_of(Offset(i64::MAX)).unwrap_or(end);
         let mut parts = Vec::new();
-        for (base, next, _) in self.index.followed_segments() {
+        for (base, next, _) in self.index.inactive_segments() {
             parts.push((base..next.min(end), next < last && next <= end));
         }
         parts.push((last..end, false));
@@ -223,7 +223,7 @@ impl TimeSearch {
         known: &mut TimeIndex,
         part: &Range<Offset>,
         is_sealed: bool,
-    ) -> Result<Bounds, ReadError> {
+    ) -> Result<TimeBounds, ReadError> {
         if let Some(snapshot) = self.snapshot_of(part.start) {
             return Ok(snapshot.times.to_vec());
         }
@@ -250,7 +250,7 @@ impl TimeSearch {
 
     /// Loads a segment's `.timeindex` and largest timestamp. Returns `None` if they disagree with
     /// the segment.
-    fn stored_bounds<D: Disk>(&self, disk: &D, part: &Range<Offset>) -> Option<(Bounds, i64)> {
+    fn stored_bounds<D: Disk>(&self, disk: &D, part: &Range<Offset>) -> Option<(TimeBounds, i64)> {
         let path = segment_path(self.index.dir(), part.start, SegmentFile::TimeIndex);
         let content = read_file(disk, &path, INDEX_BYTES_MAX).ok()?;
         let mut bounds = decode_times(&content, part.start)?;

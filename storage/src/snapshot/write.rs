@@ -3,9 +3,9 @@
 use crate::disk::{Disk, DiskFile, write_all};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::deletion::delete_files;
-use crate::segment::{PART_SUFFIX, is_first_snapshot, parse_snapshot_name, snapshot_name};
+use crate::segment::{PART_SUFFIX, is_bootstrap_snapshot, parse_snapshot_name, snapshot_name};
 use crate::snapshot::info::SnapshotInfo;
-use crate::snapshot::room::create_in_room;
+use crate::snapshot::room::create_from_reserve;
 use quorate_format::StateBatch;
 use quorate_format::{
     BatchHeader, SnapshotFooter, SnapshotHeader, place_sum, snapshot_footer, snapshot_header,
@@ -78,7 +78,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
         let mut part = path.clone().into_os_string();
         part.push(PART_SUFFIX);
         let part = PathBuf::from(part);
-        let file = create_in_room(disk, &part).during(Operation::Open, &part)?;
+        let file = create_from_reserve(disk, &part).during(Operation::Open, &part)?;
         let first = snapshot_header(&header, place.id.epoch);
         let count = BatchHeader::parse(&first).expect("a whole batch").count;
         Ok(Self {
@@ -111,7 +111,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Returns the standard path for the snapshot `id` in the log directory `dir`.
-    pub(crate) fn usual_path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
+    pub(crate) fn default_path(dir: &Path, id: OffsetAndEpoch) -> PathBuf {
         dir.join(snapshot_name(id.offset, id.epoch))
     }
 
@@ -200,7 +200,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Rewrites the header with the final end offset and state, after all batches have been added.
-    pub(crate) fn settle(
+    pub(crate) fn finalize_header(
         &mut self,
         id: OffsetAndEpoch,
         last_timestamp: i64,
@@ -253,7 +253,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
 
     /// Writes the footer, flushes the file and renames it into place.
     pub(crate) fn finish(mut self) -> Result<SnapshotInfo, StorageError> {
-        self.end_file().inspect_err(|_| self.give_up())
+        self.end_file().inspect_err(|_| self.abort())
     }
 
     fn end_file(&mut self) -> Result<SnapshotInfo, StorageError> {
@@ -284,7 +284,7 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     }
 
     /// Deletes the partial snapshot.
-    pub(crate) fn give_up(&self) {
+    pub(crate) fn abort(&self) {
         // What stays is removed by the next start.
         let _ = self.disk.remove(&self.part);
     }
@@ -301,7 +301,7 @@ pub fn remove_older_snapshots<D: Disk>(
 ) -> Result<(), StorageError> {
     let names = disk.list(dir).during(Operation::List, dir)?;
     let is_older = |name: &&String| {
-        !is_first_snapshot(name) && parse_snapshot_name(name).is_some_and(|end| end < oldest)
+        !is_bootstrap_snapshot(name) && parse_snapshot_name(name).is_some_and(|end| end < oldest)
     };
     let paths = names.iter().filter(is_older).map(|name| dir.join(name));
     delete_files(disk, dir, paths)

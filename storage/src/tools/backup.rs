@@ -57,7 +57,7 @@ pub enum BackupError {
 }
 
 /// Returns a function that converts a recovery error about `path` into a `BackupError`.
-pub(super) fn explain(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
+pub(super) fn to_backup_error(path: &Path) -> impl FnOnce(RecoveryError) -> BackupError {
     let path = path.to_path_buf();
     move |error| match error {
         RecoveryError::Storage(error) => error.into(),
@@ -195,14 +195,16 @@ impl<'a, D: Disk> Backup<'a, D> {
         let (epoch, last_timestamp) = self.last;
         let id = OffsetAndEpoch { offset: end, epoch };
         let states = self.state.snapshot_newest(end);
-        let settled = self.writer.settle(id, last_timestamp, self.made_ms, states);
-        settled.inspect_err(|_| self.writer.give_up())?;
+        let settled = self
+            .writer
+            .finalize_header(id, last_timestamp, self.made_ms, states);
+        settled.inspect_err(|_| self.writer.abort())?;
         self.writer.finish()
     }
 
     /// Deletes the partial backup.
     pub fn give_up(self) {
-        self.writer.give_up();
+        self.writer.abort();
     }
 }
 
@@ -230,7 +232,7 @@ pub fn inspect_snapshot(
     path: &Path,
     progress: Progress<'_>,
 ) -> Result<SnapshotContents, BackupError> {
-    let info = open_snapshot(&FileDisk, path).map_err(explain(path))?;
+    let info = open_snapshot(&FileDisk, path).map_err(to_backup_error(path))?;
     let (mut batches, mut records) = (0, 0);
     let see = |header: &BatchHeader, _: &[u8]| {
         progress(header.size as u64);
@@ -240,7 +242,7 @@ pub fn inspect_snapshot(
         }
         Ok(())
     };
-    check_mapped(&FileDisk, path, see).map_err(explain(path))?;
+    check_mapped(&FileDisk, path, see).map_err(to_backup_error(path))?;
     Ok(SnapshotContents {
         info,
         batches,
@@ -254,7 +256,7 @@ pub fn inspect_snapshot(
 /// Fails if its first batch cannot be read.
 #[doc(hidden)]
 pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState>, BackupError> {
-    let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
+    let (header, _) = read_header(&FileDisk, path).map_err(to_backup_error(path))?;
     Ok(state_in(&header, end))
 }
 
@@ -264,7 +266,7 @@ pub fn state_in_snapshot(path: &Path, end: Offset) -> Result<Option<DerivedState
 /// Fails if its first batch cannot be read.
 #[doc(hidden)]
 pub fn protection_of_backup(path: &Path) -> Result<u8, BackupError> {
-    let (header, _) = read_header(&FileDisk, path).map_err(explain(path))?;
+    let (header, _) = read_header(&FileDisk, path).map_err(to_backup_error(path))?;
     Ok(header.protection)
 }
 

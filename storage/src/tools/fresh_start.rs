@@ -95,7 +95,7 @@ fn after_gap(end: OffsetAndEpoch, offset_gap: i64) -> Option<OffsetAndEpoch> {
 }
 
 /// The parameters for starting a new log from a snapshot.
-pub(super) struct Beginning<'a> {
+pub(super) struct NewLogParams<'a> {
     /// The ID of the initial snapshot.
     pub(super) at: OffsetAndEpoch,
     /// An ID for the data that the log starts from. Only logs with the same origin can be replicas
@@ -103,7 +103,7 @@ pub(super) struct Beginning<'a> {
     pub(super) origin: u64,
     pub(super) gap: Gap,
     /// The static voter list, or `None` if the snapshot contains the voter set.
-    pub(super) fixed: Option<&'a [NodeId]>,
+    pub(super) static_voters: Option<&'a [NodeId]>,
     /// The log version that the records of the snapshot need.
     pub(super) version: u8,
 }
@@ -112,9 +112,11 @@ pub(super) struct Beginning<'a> {
 pub(super) fn begin_log<D: Disk>(
     disk: &D,
     dir: &Path,
-    beginning: &Beginning<'_>,
+    beginning: &NewLogParams<'_>,
 ) -> Result<(), StorageError> {
-    let Beginning { at, fixed, .. } = *beginning;
+    let NewLogParams {
+        at, static_voters, ..
+    } = *beginning;
     // The first start makes the segments, as after a snapshot that replaced the log.
     let start = LogStart {
         at,
@@ -126,12 +128,12 @@ pub(super) fn begin_log<D: Disk>(
         epoch: at.epoch,
         ..ElectionState::default()
     };
-    let written = match fixed {
+    let written = match static_voters {
         None => write_quorum_state_without_voters(disk, dir, &election),
         Some(ids) => write_quorum_state(disk, dir, &election, ids),
     };
     written.during(Operation::WriteStateFile, dir)?;
-    begin_log_format(disk, dir, fixed.is_none(), beginning.version)
+    begin_log_format(disk, dir, static_voters.is_none(), beginning.version)
         .during(Operation::WriteStateFile, &dir.join(LOG_IDENTITY_NAME))
 }
 

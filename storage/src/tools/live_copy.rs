@@ -19,11 +19,11 @@ use crate::log::known_end::KNOWN_END_NAME;
 use crate::log::log_start::LOG_START_NAME;
 use crate::log::marks::identity_in_marks;
 use crate::log::state_file::EPOCH_CHECKPOINT_NAME;
-use crate::recovery::found::{Found, Tail};
+use crate::recovery::found::{Found, LastSegmentState};
 use crate::recovery::inspect::segments_of;
 use crate::segment::{SegmentFile, segment_path};
 use crate::tools::recover::{Survivor, Tolerance, read_survivor};
-use crate::tools::salvage::Without;
+use crate::tools::salvage::FilteredDisk;
 use quorate_format::BATCH_BYTES_LIMIT;
 use quorate_raft::Offset;
 use std::fs::{self, File};
@@ -44,7 +44,7 @@ pub fn end_of_live_copy(dir: &Path, fault: &RecoveryError) -> Option<Offset> {
 /// Reads the intact records of a log that has failed to open with `fault`, and changes nothing.
 /// Returns `None` if the log has damage that a copy during writes does not explain.
 pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survivor, Found)> {
-    let mut disk = Without(vec![
+    let mut disk = FilteredDisk(vec![
         dir.join(KNOWN_END_NAME),
         dir.join(EPOCH_CHECKPOINT_NAME),
     ]);
@@ -59,7 +59,7 @@ pub(super) fn read_live_copy(dir: &Path, fault: &RecoveryError) -> Option<(Survi
     let (survivor, found) = disk
         .read(|disk| read_survivor(disk, dir, Tolerance::LiveCopy))
         .ok()?;
-    let Tail::Foreign { position, torn } = &found.tail else {
+    let LastSegmentState::Foreign { position, torn } = &found.tail else {
         return None;
     };
     let is_end_explained = match torn {
@@ -95,7 +95,7 @@ pub fn trim_live_copy(dir: &Path) -> io::Result<()> {
     let _ = fs::remove_file(dir.join(KNOWN_END_NAME));
     let Err(RecoveryError::Corrupt {
         segment, position, ..
-    }) = Without::default().read(|disk| read_survivor(disk, dir, Tolerance::Salvage))
+    }) = FilteredDisk::default().read(|disk| read_survivor(disk, dir, Tolerance::Salvage))
     else {
         return Ok(());
     };

@@ -4,7 +4,7 @@
 //! until the recovered log is used, the original log is compared instead.
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::found;
+use crate::disk::none_if_not_found;
 use crate::error::{Context, Operation, ReadError, RecoveryError, StorageError};
 use crate::log::history_file::read_history;
 use crate::log::segment_index::SegmentIndex;
@@ -15,7 +15,7 @@ use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::check_batches;
 use crate::tools::live_copy::read_live_copy;
 use crate::tools::recover::{Survivor, Tolerance, read_survivor};
-use crate::tools::salvage::Without;
+use crate::tools::salvage::FilteredDisk;
 use quorate_format::{BatchHeader, batches};
 use quorate_raft::{
     DirectoryId, Epoch, FIRST_LEADER_END, Holder, Offset, OffsetAndEpoch, StoredHistory,
@@ -50,7 +50,7 @@ pub struct Remains {
     /// Whether the log looks like a copy of a running node, and was read up to its first unwritten
     /// part. Its node may have acknowledged more records.
     pub is_live_copy: bool,
-    pub(super) found: Found,
+    pub(super) inspection: Found,
 }
 
 impl Remains {
@@ -77,12 +77,12 @@ impl Remains {
     ) -> Result<Self, RecoveryError> {
         let newest = Self::read_folder(dir, own, accepts_live_copy)?;
         let path = dir.join(RECOVERED_NAME);
-        let line = found(fs::read_to_string(&path)).during(Operation::Read, &path)?;
+        let line = none_if_not_found(fs::read_to_string(&path)).during(Operation::Read, &path)?;
         let line = line.unwrap_or_default();
         let Some((start, folder)) = line.trim_end().split_once(' ') else {
             return Ok(newest);
         };
-        let (kept, begun) = (dir.join(folder), newest.found.log_start);
+        let (kept, begun) = (dir.join(folder), newest.inspection.log_start);
         if start.parse() != Ok(begun.offset.0)
             || !kept.is_dir()
             || newest.is_live_copy
@@ -101,15 +101,15 @@ impl Remains {
         own: DirectoryId,
         accepts_live_copy: bool,
     ) -> Result<Self, RecoveryError> {
-        let mut disk = Without::default();
+        let mut disk = FilteredDisk::default();
         let whole = disk.read(|disk| read_survivor(disk, dir, Tolerance::Salvage));
         let is_live_copy = whole.is_err();
-        let (mut survivor, found) = match whole {
+        let (mut survivor, inspection) = match whole {
             Err(fault) if accepts_live_copy => read_live_copy(dir, &fault).ok_or(fault)?,
             whole => whole?,
         };
         let history = disk.read(|disk| Ok(read_history(disk, dir)?))?;
-        leave_out_forced_voter(&mut survivor, &found);
+        leave_out_forced_voter(&mut survivor, &inspection);
         Ok(Self {
             survivor,
             recovered: None,
@@ -118,7 +118,7 @@ impl Remains {
             history,
             damaged: disk.0,
             is_live_copy,
-            found,
+            inspection,
         })
     }
 
@@ -132,8 +132,8 @@ impl Remains {
             let is_kept = committed > log.log_start.offset && committed <= log.log_end;
             last.filter(|_| is_kept).map(|last| last.epoch)
         };
-        let epochs = epoch_before(&self.found).zip(epoch_before(&other.found));
-        committed > self.found.log_end || epochs.is_some_and(|(own, its)| own != its)
+        let epochs = epoch_before(&self.inspection).zip(epoch_before(&other.inspection));
+        committed > self.inspection.log_end || epochs.is_some_and(|(own, its)| own != its)
     }
 
     /// Returns whether the two logs may be replicas of the same log, so that comparing them makes
@@ -143,15 +143,15 @@ impl Remains {
         let (ours, theirs) = (self.history.history, other.history.history);
         let ids_agree = ours.id == theirs.id || ours.id == 0 || theirs.id == 0;
         let may_agree = ours.origin == theirs.origin && ids_agree
-            || self.may_follow(other)
-            || other.may_follow(self);
+            || self.may_be_replica_of(other)
+            || other.may_be_replica_of(self);
         let firsts = self
             .committed_first_batch()
             .zip(other.committed_first_batch());
         may_agree
             && firsts.is_none_or(|(own, its)| own == its)
-            && !self.has_begun_without(other)
-            && !other.has_begun_without(self)
+            && !self.was_bootstrapped_without(other)
+            && !other.was_bootstrapped_without(self)
     }
 
     /// Returns the epoch and CRC of the batch at offset 0, if it is known to be committed.
@@ -164,7 +164,7 @@ impl Remains {
             || self.history.history.id != 0
             || is_older && self.survivor.log_end > FIRST_LEADER_END;
         let mut first = None;
-        if is_committed && self.found.log_start.offset == Offset(0) {
+        if is_committed && self.inspection.log_start.offset == Offset(0) {
             // Damage is reported when the records are checked.
             let _ = self.walk(|header, _| {
                 first = Some((header.epoch, header.crc));
@@ -178,20 +178,21 @@ impl Remains {
     ///
     /// The evidence is that this log has a history ID and never had a second voter. In contrast,
     /// `other` has records and several voters, but no history ID.
-    fn has_begun_without(&self, other: &Self) -> bool {
+    fn was_bootstrapped_without(&self, other: &Self) -> bool {
         let has_several = |log: &Self| {
-            let sets = newest_voters(&log.found);
+            let sets = newest_voters(&log.inspection);
             sets.iter().any(|set| set.voters.voters.len() > 1)
         };
-        let is_whole = self.found.log_start.offset == Offset(0);
-        let is_alone = is_whole && !newest_voters(&self.found).is_empty() && !has_several(self);
+        let is_whole = self.inspection.log_start.offset == Offset(0);
+        let is_alone =
+            is_whole && !newest_voters(&self.inspection).is_empty() && !has_several(self);
         let has_only_id = self.history.history.id != 0 && !other.history.history.is_known();
         has_only_id && is_alone && other.survivor.log_end > Offset(0) && has_several(other)
     }
 
     /// Returns whether this log lacks a history ID but could still be a replica of `other`. For
     /// that, it must be empty or have reached the epoch at which the history of `other` began.
-    fn may_follow(&self, other: &Self) -> bool {
+    fn may_be_replica_of(&self, other: &Self) -> bool {
         let log = &self.survivor;
         let is_later = log.log_end.0 == 0 || log.last_epoch >= other.history.origin_epoch;
         !self.history.history.is_known() && is_later
@@ -200,21 +201,23 @@ impl Remains {
     /// Returns whether the node has stored a record since it was formatted or loaded a snapshot.
     #[must_use]
     pub fn has_records(&self) -> bool {
-        self.survivor.log_end > self.found.log_start.offset
+        self.survivor.log_end > self.inspection.log_start.offset
     }
 
     /// Returns whether a node has ever opened the directory, or `quorate format` has made it.
     #[must_use]
     pub fn is_log(&self) -> bool {
         let is_damaged = |path: &PathBuf| path.ends_with(PARTITION_METADATA_NAME);
-        self.found.has_partition_metadata || self.bytes() > 0 || self.damaged.iter().any(is_damaged)
+        self.inspection.has_partition_metadata
+            || self.bytes() > 0
+            || self.damaged.iter().any(is_damaged)
     }
 
     /// Estimates the space needed to copy the records.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        let snapshot = self.found.snapshot.as_ref();
-        self.found.bytes + snapshot.map_or(0, |snapshot| snapshot.bytes)
+        let snapshot = self.inspection.snapshot.as_ref();
+        self.inspection.bytes + snapshot.map_or(0, |snapshot| snapshot.bytes)
     }
 
     /// Validates all records that recovery would copy.
@@ -222,7 +225,7 @@ impl Remains {
     /// # Errors
     /// Returns the first corruption found.
     pub fn check_records(&self) -> Result<(), RecoveryError> {
-        if let Some(snapshot) = &self.found.snapshot {
+        if let Some(snapshot) = &self.inspection.snapshot {
             check_batches(&FileDisk, &snapshot.path(&self.survivor.dir), |_, _| Ok(()))?;
         }
         Ok(self.walk(|_, _| Ok(true))?)
@@ -231,8 +234,8 @@ impl Remains {
     /// Returns whether a recovered log has received client records, group commits, or a voter or
     /// policy change.
     fn is_used(&self) -> Result<bool, StorageError> {
-        let sets = newest_voters(&self.found);
-        let snapshot = self.found.snapshot.as_ref();
+        let sets = newest_voters(&self.inspection);
+        let snapshot = self.inspection.snapshot.as_ref();
         let first = snapshot.and_then(|snapshot| snapshot.voters.as_ref()?.voters.policy);
         let is_changed = |LoggedSet { voters, .. }: &LoggedSet| {
             let is_other = |policy| policy != first.unwrap_or_default();
@@ -251,7 +254,7 @@ impl Remains {
         &self,
         mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        let (dir, found) = (&self.survivor.dir, &self.found);
+        let (dir, found) = (&self.survivor.dir, &self.inspection);
         let (mut next, end) = (found.log_start.offset, found.log_end);
         let (segments, epochs) = (found.indexed.clone(), found.epochs.clone());
         let index = SegmentIndex::new(dir.clone(), next, end, segments, epochs);

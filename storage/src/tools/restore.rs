@@ -1,7 +1,7 @@
 //! Restores a backup into an empty log. New records start after an offset gap, so that offsets lost
 //! with the old quorum are never reused.
 
-use crate::disk::{Disk, found};
+use crate::disk::{Disk, none_if_not_found};
 use crate::error::{Context, Operation, RecoveryError, StorageError};
 use crate::log::derived::DerivedState;
 use crate::log::history_file::HISTORY_NAME;
@@ -10,8 +10,8 @@ use crate::snapshot::check::{check_batches, check_mapped, data_end_in};
 use crate::snapshot::info::{SnapshotInfo, open_snapshot, read_header};
 use crate::snapshot::make::SnapshotError;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::backup::{BackupError, NewVoters, explain, state_in};
-use crate::tools::fresh_start::{Beginning, GapRule, begin_log};
+use crate::tools::backup::{BackupError, NewVoters, state_in, to_backup_error};
+use crate::tools::fresh_start::{GapRule, NewLogParams, begin_log};
 use quorate_format::{
     BatchHeader, CleanupPolicy, LoggedVoters, SnapshotHeader, SnapshotPlace, StateBatch,
 };
@@ -58,7 +58,7 @@ impl Restore<'_> {
         progress: &mut dyn FnMut(u64),
     ) -> Result<SnapshotInfo, BackupError> {
         let (path, dir) = (self.path, self.dir);
-        let backup = open_snapshot(disk, path).map_err(explain(path))?;
+        let backup = open_snapshot(disk, path).map_err(to_backup_error(path))?;
         let Some(readable_from) = backup.readable_from else {
             let path = path.to_path_buf();
             return Err(BackupError::Renumbered { path });
@@ -66,18 +66,18 @@ impl Restore<'_> {
         let (id, gap) = self.start_after(backup.id)?;
         remove_leftovers(disk, dir)?;
         let policy = backup.voters.as_ref().and_then(|set| set.voters.policy);
-        let (logged, fixed) = match self.voters {
+        let (logged, static_voters) = match self.voters {
             NewVoters::Logged(voters) => (Some(LoggedVoters { policy, ..voters }), None),
             NewVoters::Configured(ids) => {
                 let policy = policy.filter(|policy| *policy != CleanupPolicy::default());
                 (policy.map(LoggedVoters::only_policy), Some(ids))
             }
         };
-        let (stored, _) = read_header(disk, path).map_err(explain(path))?;
+        let (stored, _) = read_header(disk, path).map_err(to_backup_error(path))?;
         let mut state = state_in(&stored, backup.id.offset);
         // An end that is only assumed would lie in the gap, where readers would wait for a record.
         if let Some(state) = state.as_mut().filter(|one| one.data_end > backup.id.offset) {
-            state.data_end = data_end_in(disk, path).map_err(explain(path))?;
+            state.data_end = data_end_in(disk, path).map_err(to_backup_error(path))?;
         }
         let version = state.as_ref().map_or(0, DerivedState::log_version);
         let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
@@ -91,34 +91,34 @@ impl Restore<'_> {
             producers: state.map(|state| state.snapshot_newest(id.offset)),
             ..SnapshotHeader::default()
         };
-        let to = SnapshotWriter::<D>::usual_path(dir, id);
+        let to = SnapshotWriter::<D>::default_path(dir, id);
         let mut writer = SnapshotWriter::create(disk, dir, to, header)?;
         // All voters that get this backup with this gap have the same log, and so the same origin.
         let mut origin = match self.gap {
             GapRule::Offsets(_) => id.offset.0.cast_unsigned(),
-            GapRule::Clock { .. } => mix(BY_CLOCK, backup.id.offset.0.cast_unsigned()),
+            GapRule::Clock { .. } => mix_into_hash(BY_CLOCK, backup.id.offset.0.cast_unsigned()),
         };
         let copy = |header: &BatchHeader, batch: &[u8]| {
-            origin = mix(
-                mix(origin, header.base_offset.0.cast_unsigned()),
+            origin = mix_into_hash(
+                mix_into_hash(origin, header.base_offset.0.cast_unsigned()),
                 header.crc.into(),
             );
             progress(header.size as u64);
             writer.copy(header, batch)
         };
         if let Err(error) = check_mapped(disk, path, copy) {
-            writer.give_up();
-            return Err(explain(path)(error));
+            writer.abort();
+            return Err(to_backup_error(path)(error));
         }
         if has_machine && gap == Gap::Settled {
             writer.add_for_state(StateBatch::Restore(id.offset))?;
         }
         let info = writer.finish()?;
-        let beginning = Beginning {
+        let beginning = NewLogParams {
             at: id,
             origin,
             gap,
-            fixed,
+            static_voters,
             version,
         };
         begin_log(disk, dir, &beginning)?;
@@ -172,18 +172,18 @@ pub fn copy_over_gap<D: Disk>(
     let has_machine = state.as_ref().is_some_and(|one| one.machine.is_some());
     header.producers = state.map(|state| state.snapshot_newest(to.offset));
     header.place = header.place.map(|place| SnapshotPlace { id: to, ..place });
-    let name = SnapshotWriter::<D>::usual_path(dir, to);
+    let name = SnapshotWriter::<D>::default_path(dir, to);
     let mut writer = SnapshotWriter::create(disk, dir, name, header)?;
     let mut copied = check_batches(disk, &path, |header, batch| writer.copy(header, batch));
     if has_machine && copied.is_ok() {
         copied = (writer.add_for_state(StateBatch::Restore(to.offset))).map_err(Into::into);
     }
-    copied.inspect_err(|_| writer.give_up()).map_err(explain)?;
+    copied.inspect_err(|_| writer.abort()).map_err(explain)?;
     Ok(writer.finish()?)
 }
 
 /// Adds a number to a hash that is the same in every release.
-fn mix(hash: u64, number: u64) -> u64 {
+fn mix_into_hash(hash: u64, number: u64) -> u64 {
     (hash ^ number)
         .wrapping_mul(0x9E37_79B9_7F4A_7C15)
         .rotate_left(31)
@@ -202,7 +202,7 @@ fn remove_leftovers<D: Disk>(disk: &D, dir: &Path) -> Result<(), StorageError> {
     for name in disk.list(dir).during(Operation::List, dir)? {
         if is_left_by_restore(&name) {
             let path = dir.join(name);
-            found(disk.remove(&path)).during(Operation::Remove, &path)?;
+            none_if_not_found(disk.remove(&path)).during(Operation::Remove, &path)?;
         }
     }
     Ok(())

@@ -8,9 +8,9 @@ use std::path::{Path, PathBuf};
 
 /// A view of the real disk that hides the listed files.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Without(pub Vec<PathBuf>);
+pub(crate) struct FilteredDisk(pub Vec<PathBuf>);
 
-impl Without {
+impl FilteredDisk {
     /// Retries `read`, hiding each corrupt state file that it reports.
     pub(crate) fn read<T>(
         &mut self,
@@ -33,7 +33,7 @@ impl Without {
     }
 }
 
-impl Disk for Without {
+impl Disk for FilteredDisk {
     type File = LogFile;
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {

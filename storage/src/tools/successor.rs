@@ -10,9 +10,9 @@ use crate::recovery::resume::newest_voters;
 use crate::snapshot::check::{check_batches, data_end_in};
 use crate::snapshot::info::SnapshotInfo;
 use crate::snapshot::write::SnapshotWriter;
-use crate::tools::fresh_start::{Beginning, begin_log};
+use crate::tools::fresh_start::{NewLogParams, begin_log};
 use crate::tools::remains::{RECOVERED_NAME, Remains};
-use crate::tools::swap::{give_up_swap, next_kept_name, prepare_swap, swap};
+use crate::tools::swap::{abort_swap, next_archive_name, prepare_swap, swap};
 use quorate_format::StateBatch;
 use quorate_format::{
     BatchHeader, LoggedVoter, LoggedVoters, SnapshotHeader, SnapshotPlace,
@@ -46,7 +46,7 @@ impl Successor<'_> {
     pub fn kept(&self) -> PathBuf {
         match self.remains.recovered {
             Some(_) => self.remains.survivor.dir.clone(),
-            None => self.dir.join(next_kept_name(self.dir)),
+            None => self.dir.join(next_archive_name(self.dir)),
         }
     }
 
@@ -59,14 +59,14 @@ impl Successor<'_> {
         let new = prepare_swap(self.dir)?;
         if let Err(error) = self.write_files(&new, progress) {
             // The first error matters, and the next run removes what stays.
-            let _ = give_up_swap(self.dir);
+            let _ = abort_swap(self.dir);
             return Err(error);
         }
         Ok(swap(self.dir)?)
     }
 
     fn write_files(&self, new: &Path, progress: &mut dyn FnMut(u64)) -> Result<(), RecoveryError> {
-        let path = SnapshotWriter::<FileDisk>::usual_path(new, self.start);
+        let path = SnapshotWriter::<FileDisk>::default_path(new, self.start);
         let mut writer = SnapshotWriter::create(&FileDisk, new, path, self.header()?)?;
         let mut add = |header: &BatchHeader, batch: &[u8]| {
             progress(header.size as u64);
@@ -79,17 +79,17 @@ impl Successor<'_> {
             }
             Ok(true)
         })?;
-        if self.remains.found.producers.machine.is_some() {
+        if self.remains.inspection.producers.machine.is_some() {
             writer.add_for_state(StateBatch::Restore(self.start.offset))?;
         }
         writer.finish()?;
         let random = FileDisk.unique_id().during(Operation::Read, new)?;
-        let beginning = Beginning {
+        let beginning = NewLogParams {
             at: self.start,
             origin: u128::from_be_bytes(random) as u64,
             gap: Gap::Settled,
-            fixed: None,
-            version: self.remains.found.producers.log_version(),
+            static_voters: None,
+            version: self.remains.inspection.producers.log_version(),
         };
         begin_log(&FileDisk, new, &beginning)?;
         let kept = self.kept();
@@ -110,7 +110,7 @@ impl Successor<'_> {
     /// Returns the end offset of the last data record. Snapshots from release 0.2.0 only yield an
     /// estimate, which is corrected here.
     fn data_end(&self) -> Result<Offset, RecoveryError> {
-        let known = self.remains.found.producers.data_end;
+        let known = self.remains.inspection.producers.data_end;
         let is_before = |one: &&SnapshotInfo| {
             one.readable_from.is_some() && known.0.checked_sub(1) == Some(one.id.offset.0)
         };
@@ -129,7 +129,7 @@ impl Successor<'_> {
     }
 
     fn header(&self) -> Result<SnapshotHeader, RecoveryError> {
-        let found = &self.remains.found;
+        let found = &self.remains.inspection;
         let mut producers = found.producers.clone();
         producers.data_end = self.data_end()?;
         let snapshot = self.snapshot();
@@ -162,7 +162,7 @@ impl Successor<'_> {
     /// Returns the snapshot to copy early records from. A Kafka snapshot is used only if the log
     /// was trimmed.
     fn snapshot(&self) -> Option<&SnapshotInfo> {
-        let found = &self.remains.found;
+        let found = &self.remains.inspection;
         let is_shortened = found.log_start.offset > Offset(0);
         let snapshot = found.snapshot.as_ref();
         snapshot.filter(|snapshot| snapshot.readable_from.is_some() || is_shortened)

@@ -6,7 +6,7 @@
 //! completes the swap.
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::{Disk, found};
+use crate::disk::{Disk, none_if_not_found};
 use crate::error::{Context, Operation, StorageError};
 use crate::log::state_file::PARTITION_METADATA_NAME;
 use crate::segment::SPARE_NAME;
@@ -38,7 +38,7 @@ pub fn is_swap_interrupted(dir: &Path) -> bool {
 /// Creates an empty staging directory for a replacement log and returns its path. The files that
 /// the caller puts there must include `partition.metadata`.
 pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
-    give_up_swap(dir)?;
+    abort_swap(dir)?;
     // In this order, files that were only prepared never look like an interrupted swap.
     for name in [OLD, NEW] {
         let path = dir.join(name);
@@ -49,18 +49,18 @@ pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
 }
 
 /// Removes the staging directories of a log replacement that has not started moving files.
-pub(super) fn give_up_swap(dir: &Path) -> Result<(), StorageError> {
+pub(super) fn abort_swap(dir: &Path) -> Result<(), StorageError> {
     assert!(!is_swap_interrupted(dir), "{}", dir.display());
     let (new, old) = (dir.join(NEW), dir.join(OLD));
-    found(fs::remove_dir_all(&new)).during(Operation::Remove, &new)?;
+    none_if_not_found(fs::remove_dir_all(&new)).during(Operation::Remove, &new)?;
     sync(dir)?;
-    found(fs::remove_dir(&old)).during(Operation::Remove, &old)?;
+    none_if_not_found(fs::remove_dir(&old)).during(Operation::Remove, &old)?;
     Ok(())
 }
 
 /// Returns the name of the subdirectory of `dir` in which the next `quorate recover` will keep the
 /// old log.
-pub(super) fn next_kept_name(dir: &Path) -> String {
+pub(super) fn next_archive_name(dir: &Path) -> String {
     let mut names = (1_u32..).map(|number| format!("before-recover-{number}"));
     let free = names.find(|name| !dir.join(name).exists());
     free.expect("a free number")
@@ -91,11 +91,11 @@ pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
     if old.exists() {
         // It holds only zeros, and the next start needs its room.
         let spare = dir.join(SPARE_NAME);
-        found(FileDisk.remove(&spare)).during(Operation::Remove, &spare)?;
+        none_if_not_found(FileDisk.remove(&spare)).during(Operation::Remove, &spare)?;
         let mut names = files(dir)?;
         names.retain(|name| name != ENFORCED_NAME);
         move_files(dir, &old, &names)?;
-        let kept = dir.join(next_kept_name(dir));
+        let kept = dir.join(next_archive_name(dir));
         fs::rename(&old, &kept).during(Operation::Rename, &old)?;
         sync(dir)?;
     }

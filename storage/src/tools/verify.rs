@@ -6,16 +6,16 @@
 //! marks are not checked, since Kafka rebuilds indexes at startup.
 
 use crate::disk::file_disk::FileDisk;
-use crate::disk::found as found_in;
+use crate::disk::none_if_not_found;
 use crate::error::{Context, Operation, RecoveryError, StateFileError};
-use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, manifest};
+use crate::log::clean_shutdown::{CLEAN_SHUTDOWN_NAME, directory_checksum};
 use crate::log::derived::DerivedState;
 use crate::log::history_file::read_history;
 use crate::log::producers::ProducerLimits;
 use crate::log::recovery_point::segment_lengths;
 use crate::log::state_file::{EPOCH_CHECKPOINT_NAME, PRODUCERS_NAME, read_quorum_state};
 use crate::log::voter_sets::{VOTER_SETS_NAME, read_voter_sets};
-use crate::recovery::found::{Found, Inspection, Tail, Torn};
+use crate::recovery::found::{Found, Inspection, LastSegmentState, Torn};
 use crate::recovery::inspect::{inspect, read_directory};
 use crate::recovery::open::check_epoch_leap;
 use crate::segment::UNFINISHED_SEGMENTS;
@@ -101,8 +101,8 @@ fn verify(dir: &Path, progress: &mut dyn FnMut(&Path, u64)) -> Result<VerifyRepo
         check_snapshot(&FileDisk, &dir.join(name))?;
     }
     let torn = match found.tail {
-        Tail::Active { torn, .. } | Tail::Foreign { torn, .. } => torn,
-        Tail::Missing | Tail::Sealed { .. } => None,
+        LastSegmentState::Active { torn, .. } | LastSegmentState::Foreign { torn, .. } => torn,
+        LastSegmentState::Missing | LastSegmentState::Sealed { .. } => None,
     };
     Ok(VerifyReport {
         segments: found.indexed.len(),
@@ -162,7 +162,8 @@ fn check_index(
     expected: &[u8],
 ) -> Result<(), RecoveryError> {
     let path = segment_path(dir, base, kind);
-    let Some(content) = found_in(std::fs::read(&path)).during(Operation::Read, &path)? else {
+    let Some(content) = none_if_not_found(std::fs::read(&path)).during(Operation::Read, &path)?
+    else {
         let wanted = format!("an index of {} bytes", expected.len());
         return Err(corrupt(&path, 0, wanted, "no such file"));
     };
@@ -225,7 +226,7 @@ fn check_clean_stop(dir: &Path, found: &Found) -> Result<(), RecoveryError> {
     let lengths = segment_lengths(&FileDisk, dir, &found.segments)?;
     let path = dir.join(VOTER_SETS_NAME);
     let voters = read_voter_sets(&FileDisk, dir).during(Operation::Read, &path)?;
-    if manifest(&lengths, &found.epochs, &producers, &voters) != sum {
+    if directory_checksum(&lengths, &found.epochs, &producers, &voters) != sum {
         let path = dir.join(CLEAN_SHUTDOWN_NAME);
         let found = "segments, epochs, producer states or voters that changed afterwards";
         return Err(corrupt(

@@ -140,7 +140,11 @@ impl<D: Disk> Driver<D> {
             self.in_flight.push(io);
         }
         self.writer.fill_next_group();
-        let beside = self.in_flight.iter().filter(|io| goes_beside(io)).count();
+        let beside = self
+            .in_flight
+            .iter()
+            .filter(|io| may_overlap_group(io))
+            .count();
         assert!(
             beside <= 1 && self.in_flight.len() <= beside + 1,
             "too much in flight"
@@ -166,7 +170,7 @@ impl<D: Disk> Driver<D> {
     }
 
     /// Executes I/O in order until the writer is idle, and returns the resulting events.
-    pub fn settle(&mut self) -> Result<Vec<LogEvent>, StorageError> {
+    pub fn run_until_idle(&mut self) -> Result<Vec<LogEvent>, StorageError> {
         let mut events = Vec::new();
         loop {
             self.start();
@@ -189,7 +193,7 @@ impl<D: Disk> Driver<D> {
         (0..count)
             .map(|index| {
                 let batch = self.append(epoch, size, index as u64);
-                self.settle().unwrap();
+                self.run_until_idle().unwrap();
                 batch
             })
             .collect()
@@ -207,7 +211,7 @@ impl<D: Disk> Driver<D> {
 
     pub fn close(mut self) {
         self.writer.close(Some(self.producers()));
-        let events = self.settle().unwrap();
+        let events = self.run_until_idle().unwrap();
         assert_eq!(events.last(), Some(&LogEvent::Closed));
         assert!(self.writer.poll().is_none());
     }
@@ -239,7 +243,7 @@ pub fn is_prepare<D: Disk>(io: &Io<D>) -> bool {
 }
 
 /// Returns whether `io` may run concurrently with a write group.
-fn goes_beside<D: Disk>(io: &Io<D>) -> bool {
+fn may_overlap_group<D: Disk>(io: &Io<D>) -> bool {
     is_prepare(io) || matches!(io, Io::Job(job) if job.name() == "roll")
 }
 

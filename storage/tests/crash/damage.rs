@@ -48,7 +48,7 @@ pub fn outcome(disk: &TestDisk, model: &Model) -> Outcome {
         return Outcome::Wrong;
     }
     match end_of(&history[..found.len()]).0 {
-        end if end < model.floor => Outcome::CutAt(end),
+        end if end < model.min_log_end => Outcome::CutAt(end),
         _ => Outcome::Harmless,
     }
 }
@@ -67,9 +67,9 @@ pub fn logs(mistake: Option<Mistake>) -> Vec<Log> {
     for script in [Script::rolls(1), Script::equal_sizes(1, 700)] {
         for is_closed in [false, true] {
             let script = if is_closed {
-                script.closed()
+                script.with_clean_close()
             } else {
-                script.settled()
+                script.with_final_flush()
             };
             let ran = run(&script, mistake, None).unwrap();
             logs.push(Log {

@@ -11,7 +11,7 @@ use quorate_format::{LogIdentity, Mark, batches};
 use quorate_raft::{ElectionState, NodeId, Offset};
 use quorate_storage::{
     DerivedState, Disk, DiskFile, GroupIo, Io, Job, JobDone, LogConfig, LogEvent, LogWriter,
-    OpenedLog, ProducerLimits, SegmentIndex, StorageError, Zeros, open_log, open_quorum_state,
+    OpenedLog, ProducerLimits, SegmentIndex, StorageError, ZeroFill, open_log, open_quorum_state,
 };
 use std::io;
 
@@ -125,9 +125,9 @@ impl Host {
         // A real node does this about once a second.
         if rng.chance(10) {
             self.writer.note_end();
-            let choices = [Zeros::Write, Zeros::Yield, Zeros::Skip];
+            let choices = [ZeroFill::Write, ZeroFill::Yield, ZeroFill::Skip];
             self.writer
-                .set_zeros(choices[self.writer.stats().groups as usize % 3]);
+                .set_zero_fill(choices[self.writer.stats().groups as usize % 3]);
         }
         self.poll();
         if self.tasks.is_empty() {
@@ -159,7 +159,7 @@ impl Host {
             Task::Group(group) => {
                 let result = group.flushed.expect("it is flushed");
                 let event = self.writer.on_group_done(group.io, result)?;
-                Ok(self.told(event))
+                Ok(self.observe_event(event))
             }
             Task::Job(job) => {
                 let name = job.name();
@@ -168,12 +168,12 @@ impl Host {
             }
             Task::Done(done, _) => {
                 let event = self.writer.on_job_done(done)?;
-                Ok(self.told(event))
+                Ok(self.observe_event(event))
             }
         }
     }
 
-    fn told(&mut self, event: Option<LogEvent>) -> Option<LogEvent> {
+    fn observe_event(&mut self, event: Option<LogEvent>) -> Option<LogEvent> {
         if let Some(event) = &event {
             self.index.on_event(event);
         }
@@ -263,7 +263,7 @@ impl Host {
     }
 
     /// Executes I/O until the writer is idle, and returns the resulting events.
-    pub fn settle(&mut self, rng: &mut Rng) -> Result<Vec<LogEvent>, StorageError> {
+    pub fn run_until_idle(&mut self, rng: &mut Rng) -> Result<Vec<LogEvent>, StorageError> {
         let mut events = Vec::new();
         while let Some(stepped) = self.step(rng) {
             events.extend(stepped?);

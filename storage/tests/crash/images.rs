@@ -7,7 +7,7 @@
 use super::disk::{Mistake, TestDisk};
 use super::host::{Host, VOTERS, start};
 use super::model::{Model, Violation, rng};
-use super::script::{Script, check_found, run, small};
+use super::script::{Script, check_recovered, run, small};
 use crate::common::{Rng, all_files, batch, dir};
 use quorate_raft::{ElectionState, Epoch, Offset};
 use quorate_storage::sim_disk::{CrashRules, EntryOrder};
@@ -17,7 +17,7 @@ use quorate_storage::write_quorum_state;
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
     /// The number of disk operations between crash points in the workload.
-    pub cut_every: u64,
+    pub crash_interval: u64,
     /// The number of random post-crash disk states to test per crash, in addition to the fixed
     /// cases.
     pub by_chance: usize,
@@ -35,7 +35,7 @@ impl Budget {
     /// A budget that covers every crash point and takes minutes.
     #[allow(dead_code)] // used only by `exhaustive.rs`
     pub const FULL: Self = Self {
-        cut_every: 1,
+        crash_interval: 1,
         by_chance: 6,
         singles: 12,
         recoveries: 2,
@@ -43,7 +43,7 @@ impl Budget {
     };
     /// A budget that samples the crash points and takes seconds.
     pub const SAMPLE: Self = Self {
-        cut_every: 7,
+        crash_interval: 7,
         by_chance: 3,
         singles: 2,
         recoveries: 1,
@@ -157,11 +157,11 @@ pub fn explore(
 ) -> Result<(), Violation> {
     let operations = run(script, mistake, None)?.disk.sim.operations();
     let mut rng = rng(script.seed, 3);
-    let mut at = rng.next() % budget.cut_every;
+    let mut at = rng.next() % budget.crash_interval;
     while at < operations {
         let ran = run(script, mistake, Some(at))?;
         tally.cuts += 1;
-        let cut = Cut {
+        let cut = CrashPoint {
             model: &ran.model,
             budget,
         };
@@ -179,13 +179,13 @@ pub fn explore(
             check_image(&ran.model, image, &mut rng).map_err(told)?;
             tally.images += 1;
         }
-        at += budget.cut_every;
+        at += budget.crash_interval;
     }
     Ok(())
 }
 
 /// The expected log contents and test limits shared by all disk states that one crash can leave.
-struct Cut<'a> {
+struct CrashPoint<'a> {
     model: &'a Model,
     budget: &'a Budget,
 }
@@ -194,17 +194,17 @@ struct Cut<'a> {
 /// another crash, to check that the recovered state was durable.
 pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), Violation> {
     let host = start(&image, &small()).map_err(|text| refused(&image, &text))?;
-    let mut found = check_found(&host, model)?;
+    let mut found = check_recovered(&host, model)?;
     let mut again = Model::new(false);
     again.candidates = vec![history_of(&found)];
-    again.floor = host.log_end;
+    again.min_log_end = host.log_end;
     again.elections = vec![host.election];
     if rng.chance(30) {
         let (added, election) = append_one(host, rng)?;
         found.push(added);
         again.elections = vec![election];
         again.candidates = vec![history_of(&found)];
-        again.floor += 1;
+        again.min_log_end += 1;
     }
     let (sim, survival) = (&image.sim, rng.below(3));
     match survival {
@@ -213,11 +213,11 @@ pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), 
         _ => {}
     }
     let host = start(&image, &small()).map_err(|text| format!("at the second start: {text}"))?;
-    check_found(&host, &again).map_err(|error| format!("at the second start: {error}"))?;
+    check_recovered(&host, &again).map_err(|error| format!("at the second start: {error}"))?;
     Ok(())
 }
 
-impl Cut<'_> {
+impl CrashPoint<'_> {
     /// Crashes the recovery of `image` at several points and checks each resulting image.
     fn check_cut_recoveries(
         &self,
@@ -278,10 +278,10 @@ fn append_one(mut host: Host, rng: &mut Rng) -> Result<(Vec<u8>, ElectionState),
     let added = batch(end, epoch, 700, rng.next());
     host.writer.append(added.clone());
     let failed = |error: quorate_storage::StorageError| error.to_string();
-    host.settle(rng).map_err(failed)?;
+    host.run_until_idle(rng).map_err(failed)?;
     if rng.chance(50) {
         host.close();
-        host.settle(rng).map_err(failed)?;
+        host.run_until_idle(rng).map_err(failed)?;
     }
     Ok((added.bytes.to_vec(), election))
 }

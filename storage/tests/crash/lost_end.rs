@@ -8,7 +8,7 @@ use super::disk::TestDisk;
 use super::host::start;
 use super::images::Budget;
 use super::model::{Model, Violation, rng};
-use super::script::{Script, check_found, run, small};
+use super::script::{Script, check_recovered, run, small};
 use crate::common::{Rng, all_files, dir};
 use quorate_format::batches;
 use quorate_storage::Disk;
@@ -16,19 +16,19 @@ use std::path::PathBuf;
 
 /// Counts of the recovery outcomes for logs with a damaged tail.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Noticed {
+pub struct OutcomeCounts {
     pub refused: u64,
     /// The number of recoveries that found every flushed record despite the damage.
     pub harmless: u64,
 }
 
-impl Noticed {
+impl OutcomeCounts {
     /// Recovers a damaged image and counts the outcome. Recovery must either fail with an error
     /// that includes the path, or find every flushed record.
     fn start(&mut self, image: &TestDisk, model: &Model) -> Result<(), Violation> {
         match start(image, &small()) {
             Ok(host) => {
-                check_found(&host, model)?;
+                check_recovered(&host, model)?;
                 self.harmless += 1;
             }
             Err(text) if text.contains("/log/topic-0") => self.refused += 1,
@@ -55,7 +55,7 @@ fn ends_of_batches(content: &[u8]) -> Vec<usize> {
 }
 
 /// Returns copies of `disk` that lost the log's tail in different ways, each with a description.
-fn damaged(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
+fn damaged_copies(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
     let segments = segments(disk);
     let mut images = Vec::new();
     for count in 1..=2.min(segments.len()) {
@@ -81,19 +81,19 @@ fn damaged(disk: &TestDisk, rng: &mut Rng) -> Vec<(String, TestDisk)> {
 }
 
 /// Kills `script` at each crash point, damages the log's tail, and checks recovery.
-pub fn lose_ends(script: &Script, budget: &Budget) -> Result<Noticed, Violation> {
+pub fn lose_ends(script: &Script, budget: &Budget) -> Result<OutcomeCounts, Violation> {
     let operations = run(script, None, None)?.disk.sim.operations();
     let mut rng = rng(script.seed, 9);
-    let mut noticed = Noticed::default();
-    let mut at = rng.next() % budget.cut_every;
+    let mut noticed = OutcomeCounts::default();
+    let mut at = rng.next() % budget.crash_interval;
     while at < operations {
         let ran = run(script, None, Some(at))?;
         ran.disk.sim.revive();
-        for (what, image) in damaged(&ran.disk, &mut rng) {
+        for (what, image) in damaged_copies(&ran.disk, &mut rng) {
             let told = |error| format!("{}: killed at {at}, {what}: {error}", script.name);
             noticed.start(&image, &ran.model).map_err(told)?;
         }
-        at += budget.cut_every;
+        at += budget.crash_interval;
     }
     Ok(noticed)
 }
@@ -110,11 +110,14 @@ fn is_of_one_history(older: &[u8], newer: &[u8]) -> bool {
 
 /// Replaces the last segment with earlier versions of itself after the log end has been recorded,
 /// and checks recovery for each version.
-pub fn bring_back_older_copies(script: &Script, budget: &Budget) -> Result<Noticed, Violation> {
-    let ran = run(&script.noted(), None, None)?;
+pub fn bring_back_older_copies(
+    script: &Script,
+    budget: &Budget,
+) -> Result<OutcomeCounts, Violation> {
+    let ran = run(&script.with_end_checkpoint(), None, None)?;
     let (path, newest) = segments(&ran.disk).pop().expect("a segment");
-    let mut noticed = Noticed::default();
-    for at in (0..ran.disk.sim.operations()).step_by(budget.cut_every as usize) {
+    let mut noticed = OutcomeCounts::default();
+    for at in (0..ran.disk.sim.operations()).step_by(budget.crash_interval as usize) {
         let earlier = run(script, None, Some(at))?.disk;
         let is_older = |copy: &Vec<u8>| *copy != newest && is_of_one_history(copy, &newest);
         let Some(copy) = earlier.sim.content(&path).filter(is_older) else {

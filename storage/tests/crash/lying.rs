@@ -50,7 +50,7 @@ fn a_segment_in_the_place_of_another_is_refused() {
 
 /// Runs `script` with the silent fault that `arm` sets up, then checks recovery after a process
 /// kill and after power loss.
-fn left_by(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
+fn check_silent_fault(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
     let disk = TestDisk::new(None);
     arm(&disk);
     let (model, stopped) = run_on(script, &disk);
@@ -79,8 +79,8 @@ fn left_by(script: &Script, what: &str, arm: impl Fn(&TestDisk)) {
 fn scripts() -> [Script; 2] {
     let seed = super::workloads::seed();
     [
-        Script::overtaken(seed).settled(),
-        Script::rolls(seed).without_starts().settled(),
+        Script::overtaken(seed).with_final_flush(),
+        Script::rolls(seed).without_starts().with_final_flush(),
     ]
 }
 
@@ -90,7 +90,7 @@ fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
         let whole = run(&script, None, None).unwrap().disk.sim;
         let mut rng = rng(script.seed, 8);
         for nth in 1..=whole.counts().0 {
-            left_by(&script, &format!("write {nth} is lost"), |disk| {
+            check_silent_fault(&script, &format!("write {nth} is lost"), |disk| {
                 disk.sim.disturb_write(nth, WriteFault::Lost);
             });
             // Misdirect the write into the first segment, which exists from the start.
@@ -100,7 +100,7 @@ fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
                 at,
             };
             if nth > 12 {
-                left_by(&script, &format!("write {nth} goes to byte {at}"), |disk| {
+                check_silent_fault(&script, &format!("write {nth} goes to byte {at}"), |disk| {
                     disk.sim.disturb_write(nth, stray.clone());
                 });
             }
@@ -115,7 +115,7 @@ fn a_flush_that_lies_costs_no_more_than_the_newest_group() {
     for script in scripts() {
         let whole = run(&script, None, None).unwrap().disk.sim;
         for nth in 1..=whole.counts().1 {
-            left_by(&script, &format!("flush {nth} lies"), |disk| {
+            check_silent_fault(&script, &format!("flush {nth} lies"), |disk| {
                 disk.sim.disturb_flush(nth, FlushFault::Lost);
             });
         }

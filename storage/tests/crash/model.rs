@@ -20,7 +20,7 @@ pub struct Model {
     /// one after each of them.
     pub candidates: Vec<History>,
     /// The minimum log end offset that recovery must find.
-    pub floor: i64,
+    pub min_log_end: i64,
     /// The durable end offset at the time the newest flushed write group was started.
     pub before_newest: i64,
     /// Whether the next write group started before the latest one finished flushing.
@@ -71,7 +71,7 @@ impl Model {
             self.candidates.pop();
         }
         self.waiting.push((end, self.generation));
-        self.floor = self.floor.min(end);
+        self.min_log_end = self.min_log_end.min(end);
         self.candidates.push(kept);
         end
     }
@@ -98,7 +98,7 @@ impl Model {
                 assert_eq!(self.waiting[done].0, end_offset.0);
                 self.waiting.drain(..=done);
                 self.candidates.drain(..=done);
-                self.floor = 0;
+                self.min_log_end = 0;
                 self.raise(end_offset.0);
             }
             LogEvent::Trimmed { .. } | LogEvent::Replaced { .. } => {
@@ -112,7 +112,7 @@ impl Model {
     /// removes.
     fn raise(&mut self, end: i64) {
         let cut = self.waiting.iter().map(|(end, _)| *end).min();
-        self.floor = match cut {
+        self.min_log_end = match cut {
             Some(cut) if !self.counts_old_generations => end.min(cut),
             _ => end,
         };
@@ -132,8 +132,8 @@ impl Model {
             return Err(format!("{count} batches are no prefix of what was written"));
         };
         let end = end_of(&history[..found.len()]).0;
-        if end < self.floor {
-            return Err(format!("flushed to {}, found {end}", self.floor));
+        if end < self.min_log_end {
+            return Err(format!("flushed to {}, found {end}", self.min_log_end));
         }
         if self.counts_old_generations {
             self.check_acknowledged(found)?;
@@ -145,7 +145,7 @@ impl Model {
     /// caller counts a flush even if a truncation has since invalidated it.
     fn check_acknowledged(&self, found: &[Vec<u8>]) -> Result<(), Violation> {
         let newest = self.candidates.last().unwrap();
-        let acknowledged = newest.iter().filter(|(end, _, _)| *end <= self.floor);
+        let acknowledged = newest.iter().filter(|(end, _, _)| *end <= self.min_log_end);
         for (index, (end, _, bytes)) in acknowledged.enumerate() {
             if found.get(index) != Some(bytes) {
                 return Err(format!("the batch before {end} was acknowledged"));
@@ -168,7 +168,7 @@ impl Model {
             found.len() <= history.len() && found.iter().zip(*history).all(|(a, (_, _, b))| a == b)
         });
         let history = history.expect("checked before")[..found.len()].to_vec();
-        self.floor = end_of(&history).0;
+        self.min_log_end = end_of(&history).0;
         self.candidates = vec![history];
         self.waiting.clear();
         self.generation = 0;

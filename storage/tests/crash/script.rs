@@ -107,14 +107,14 @@ impl Script {
     }
 
     /// Returns a copy of this script that ends by flushing everything.
-    pub fn settled(&self) -> Self {
+    pub fn with_final_flush(&self) -> Self {
         let mut settled = self.clone();
         settled.steps.push(Settle);
         settled
     }
 
     /// Returns a copy of this script that ends by flushing everything and recording the log end.
-    pub fn noted(&self) -> Self {
+    pub fn with_end_checkpoint(&self) -> Self {
         let mut noted = self.clone();
         noted.steps.push(Note);
         noted
@@ -127,7 +127,7 @@ impl Script {
     }
 
     /// Returns a copy of this script that ends with a clean shutdown.
-    pub fn closed(&self) -> Self {
+    pub fn with_clean_close(&self) -> Self {
         let mut closed = self.clone();
         closed.steps.push(Close);
         closed
@@ -288,7 +288,7 @@ impl Run {
                 Ok(())
             }
             Advance(count) => (0..count).try_for_each(|_| self.advance().map(|_| ())),
-            Settle => self.settle(),
+            Settle => self.run_until_idle(),
             Vote(id) => {
                 let voted = ReplicaKey {
                     id: VOTERS[id as usize - 1],
@@ -303,9 +303,9 @@ impl Run {
             Kill => self.start_again(),
             Close => self.close(),
             Note => {
-                self.settle()?;
+                self.run_until_idle()?;
                 self.host.writer.note_end();
-                self.settle()
+                self.run_until_idle()
             }
             Restart => {
                 self.close()?;
@@ -375,29 +375,29 @@ impl Run {
         self.model.is_overlapped = self.host.has_group();
     }
 
-    fn settle(&mut self) -> Result<(), Stop> {
+    fn run_until_idle(&mut self) -> Result<(), Stop> {
         while self.advance()? {}
         Ok(())
     }
 
     fn close(&mut self) -> Result<(), Stop> {
-        self.settle()?;
+        self.run_until_idle()?;
         self.host.close();
-        self.settle()
+        self.run_until_idle()
     }
 
     /// Discards the in-flight I/O, recovers the log, and checks it against the model.
     fn start_again(&mut self) -> Result<(), Stop> {
         let disk = self.host.disk.clone();
         self.host = start(&disk, &small())?;
-        let found = check_found(&self.host, &self.model)?;
+        let found = check_recovered(&self.host, &self.model)?;
         self.model.on_start(&found, self.host.election);
         Ok(())
     }
 }
 
 /// Checks that the recovered log is self-consistent and allowed by `model`. Returns its batches.
-pub fn check_found(host: &Host, model: &Model) -> Result<Vec<Vec<u8>>, Violation> {
+pub fn check_recovered(host: &Host, model: &Model) -> Result<Vec<Vec<u8>>, Violation> {
     let found = host.read_all()?;
     model.check(&found)?;
     model.check_election(&host.election)?;

@@ -18,7 +18,7 @@ use std::{fmt, io};
 const SEGMENT: u64 = 64 * 1024;
 
 /// Creates a cleanly closed log with `count` batches of 1000 bytes in two epochs.
-fn closed(count: usize) -> (SimDisk, Vec<StampedBatch>) {
+fn closed_log(count: usize) -> (SimDisk, Vec<StampedBatch>) {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     let mut batches = driver.fill(1, count / 2, 1000);
@@ -128,8 +128,8 @@ fn read_by_open(disk: SimDisk) -> u64 {
 
 #[test]
 fn a_log_that_was_closed_cleanly_is_not_read() {
-    let (small, _) = closed(100);
-    let (large, batches) = closed(2000);
+    let (small, _) = closed_log(100);
+    let (large, batches) = closed_log(2000);
     let found = open(&large.duplicate(), config(SEGMENT)).unwrap();
     assert!(found.opened.report.is_clean);
     assert_eq!(found.opened.report.batches, None);
@@ -147,7 +147,7 @@ fn a_log_that_was_closed_cleanly_is_not_read() {
 
 #[test]
 fn a_log_opened_without_reading_goes_on_as_any_other() {
-    let (disk, mut batches) = closed(300);
+    let (disk, mut batches) = closed_log(300);
     for round in 0..4 {
         let mut driver = open(&disk, config(SEGMENT)).unwrap();
         assert_eq!(driver.opened.report.batches, None, "round {round}");
@@ -155,14 +155,14 @@ fn a_log_opened_without_reading_goes_on_as_any_other() {
         assert!(driver.read_all() == bytes_of(&batches));
         let end = batches.len() as i64 - 70;
         driver.truncate(end, 1);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         batches.truncate(end as usize);
         assert!(driver.read_all() == bytes_of(&batches), "round {round}");
         driver.close();
     }
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.truncate(0, 1);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert!(driver.read_all().is_empty());
     driver.close();
     assert_eq!(
@@ -175,7 +175,7 @@ fn a_log_opened_without_reading_goes_on_as_any_other() {
 /// `.snapshot` files that Kafka writes whenever it opens a log.
 #[test]
 fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
-    let (disk, mut batches) = closed(100);
+    let (disk, mut batches) = closed_log(100);
     let theirs: Vec<_> = (100..110)
         .map(|offset| batch(Offset(offset), Epoch(7), 1000, 1))
         .collect();
@@ -206,7 +206,7 @@ fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
 /// Removing, truncating, extending or adding one of the log's files forces a full scan.
 #[test]
 fn whatever_is_not_as_it_was_left_makes_everything_be_read() {
-    let (disk, batches) = closed(300);
+    let (disk, batches) = closed_log(300);
     let is_trusted = |image: &SimDisk, what: &str| {
         let before = all_files(image, &dir());
         match open(image, config(SEGMENT)) {
@@ -267,7 +267,7 @@ fn whatever_is_not_as_it_was_left_makes_everything_be_read() {
 /// The last batch is validated even after a clean shutdown.
 #[test]
 fn a_last_batch_that_is_damaged_is_refused_at_the_start() {
-    let (disk, _) = closed(300);
+    let (disk, _) = closed_log(300);
     for at in 0..1000 {
         let image = disk.duplicate();
         image.edit(&log_path(260), |bytes| {
@@ -303,7 +303,7 @@ fn assert_read_around(driver: &Driver<SimDisk>, batches: &[StampedBatch], bad: u
 
 #[test]
 fn a_batch_that_rotted_in_a_log_that_was_not_read_is_never_given_out() {
-    let (disk, batches) = closed(300);
+    let (disk, batches) = closed_log(300);
     for at in [0, 7, 8, 11, 12, 15, 16, 17, 21, 30, 60, 61, 500, 999] {
         let image = disk.duplicate();
         image.edit(&log_path(65), |bytes| bytes[20_000 + at] ^= 0x04);
@@ -318,7 +318,7 @@ fn a_batch_that_rotted_in_a_log_that_was_not_read_is_never_given_out() {
 
 #[test]
 fn the_epoch_of_what_is_read_must_be_the_logs() {
-    let (disk, _) = closed(300);
+    let (disk, _) = closed_log(300);
     // The second epoch begins at 150.
     for (offset, epoch) in [(149, 2), (150, 1), (100, 0), (200, 3)] {
         let image = disk.duplicate();
@@ -347,7 +347,7 @@ fn the_epoch_of_what_is_read_must_be_the_logs() {
 
 #[test]
 fn a_batch_in_anothers_place_is_never_given_out() {
-    let (disk, _) = closed(300);
+    let (disk, _) = closed_log(300);
     let first = disk.content(&log_path(0)).unwrap();
     disk.edit(&log_path(65), |bytes| *bytes = first);
     let driver = open(&disk, config(SEGMENT)).unwrap();
@@ -368,7 +368,7 @@ fn a_batch_in_anothers_place_is_never_given_out() {
 /// A corrupt index may slow reads down, but must not change their results.
 #[test]
 fn an_index_is_believed_only_where_it_is_right() {
-    let (disk, batches) = closed(300);
+    let (disk, batches) = closed_log(300);
     let mut rng = Rng(5);
     let whole = disk.content(&index_path(65)).unwrap();
     assert!(whole.len() > 80, "{} bytes", whole.len());
@@ -437,7 +437,7 @@ fn a_clean_stop_leaves_the_next_segment_ready() {
     driver.writer.append(batch(Offset(0), Epoch(1), 700, 1));
     let none = driver.producers();
     driver.writer.close(Some(none));
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     let names = disk.list(&dir()).unwrap();
     assert!(
         names.iter().any(|name| name == "segment.spare"),
@@ -447,7 +447,7 @@ fn a_clean_stop_leaves_the_next_segment_ready() {
 
 #[test]
 fn a_spare_that_cannot_be_read_is_made_anew() {
-    let (disk, batches) = closed(20);
+    let (disk, batches) = closed_log(20);
     let spare = dir().join("segment.spare");
     let bytes = disk.content(&spare).unwrap().len() as u64;
     for at in (0..bytes).step_by(4096) {

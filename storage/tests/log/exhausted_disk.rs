@@ -23,34 +23,34 @@ fn stored_epoch(disk: &SimDisk) -> i32 {
     read_quorum_state(disk, &dir()).unwrap().unwrap().epoch.0
 }
 
-fn exhausted() -> (SimDisk, Driver<SimDisk>) {
+fn log_on_full_disk() -> (SimDisk, Driver<SimDisk>) {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     for _ in 0..FIRST_BATCHES {
         driver.append(1, 1500, 1);
     }
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     vote(&disk, 1).unwrap();
     disk.limit_room(Some(0));
     (disk, driver)
 }
 
 fn settle_with_retry(driver: &mut Driver<SimDisk>) -> Result<(), Box<dyn Error>> {
-    driver.settle()?;
+    driver.run_until_idle()?;
     driver.writer.try_again();
-    driver.settle()?;
+    driver.run_until_idle()?;
     assert_eq!(driver.writer.flushed_end(), driver.writer.appended_end());
     Ok(())
 }
 
 #[test]
 fn votes_and_restarts_need_no_free_block() {
-    let (disk, mut driver) = exhausted();
+    let (disk, mut driver) = log_on_full_disk();
     let mut rng = Rng(1);
     // After this roll, there is no spare, and the previous segment lacks its indexes.
     while driver.writer.stats().rolls == 0 {
         driver.append(1, 4000, 7);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     }
     for epoch in 2..30 {
         vote(&disk, epoch).unwrap();
@@ -59,7 +59,7 @@ fn votes_and_restarts_need_no_free_block() {
         let batches = driver.read_all();
         if epoch % 3 == 0 {
             driver.writer.close(None);
-            driver.settle().unwrap();
+            driver.run_until_idle().unwrap();
         }
         disk.crash(&mut || rng.next());
         disk.limit_room(Some(0));
@@ -77,9 +77,9 @@ fn votes_and_restarts_need_no_free_block() {
 
 #[test]
 fn a_restart_replaces_a_segment_that_is_used_up_by_the_spare() {
-    let (disk, mut driver) = exhausted();
+    let (disk, mut driver) = log_on_full_disk();
     driver.append(1, 58_000, 2);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert_eq!(driver.writer.stats().rolls, 0);
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.append(2, 20_000, 3);
@@ -89,7 +89,7 @@ fn a_restart_replaces_a_segment_that_is_used_up_by_the_spare() {
 
 #[test]
 fn a_trim_that_found_no_space_waits_for_the_retry_and_then_reports_space() {
-    let (disk, mut driver) = exhausted();
+    let (disk, mut driver) = log_on_full_disk();
     disk.limit_room(None);
     driver.fill(1, 20, 4000);
     let last = driver
@@ -103,14 +103,19 @@ fn a_trim_that_found_no_space_waits_for_the_retry_and_then_reports_space() {
     assert!(driver.writer.poll().is_none());
     disk.limit_room(None);
     driver.writer.try_again();
-    assert!(driver.settle().unwrap().contains(&LogEvent::DiskHasRoom));
+    assert!(
+        driver
+            .run_until_idle()
+            .unwrap()
+            .contains(&LogEvent::DiskHasRoom)
+    );
 }
 
 /// Kills the process at each step of one vote, and cuts the power at each step of the next one.
 #[test]
 fn a_vote_never_overwrites_the_durable_copy() {
     let mut rng = Rng(2);
-    let (prepared, _) = exhausted();
+    let (prepared, _) = log_on_full_disk();
     for killed_at in 0..10 {
         for cut_at in 0..10 {
             for _ in 0..16 {
@@ -155,7 +160,7 @@ fn replace_batches(disk: &SimDisk, allowed: &mut (i64, i64)) -> Result<(), Box<d
 #[test]
 fn a_crash_during_a_restart_or_a_truncation_loses_nothing_and_revives_nothing() {
     let mut rng = Rng(3);
-    let (prepared, _) = exhausted();
+    let (prepared, _) = log_on_full_disk();
     for operations in 0.. {
         let interrupted = prepared.duplicate();
         interrupted.crash_after(interrupted.operations() + operations);

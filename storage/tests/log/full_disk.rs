@@ -37,7 +37,7 @@ fn roll_once(driver: &mut Driver<SimDisk>) -> Vec<LogEvent> {
     let mut events = Vec::new();
     while driver.writer.stats().rolls == 0 {
         driver.append(1, 4000, 7);
-        events.extend(driver.settle().unwrap());
+        events.extend(driver.run_until_idle().unwrap());
     }
     events
 }
@@ -61,7 +61,7 @@ fn a_full_disk_is_noticed_when_the_next_segment_is_prepared_and_what_fits_is_sti
     // The active segment's space is already allocated.
     let before = driver.writer.flushed_end();
     driver.append(1, 4000, 8);
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(driver.writer.flushed_end(), Offset(before.0 + 1));
     assert_eq!(count(&events, LogEvent::DiskFull), 0, "said once");
     assert_eq!(disk.content(&file("segment.spare.tmp")), None);
@@ -74,22 +74,22 @@ fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
     let mut sent = 0;
     while driver.writer.unflushed_bytes() == 0 {
         driver.append(1, 4000, sent);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         sent += 1;
     }
     let flushed = driver.writer.flushed_end();
     // The writer retries only when asked to, and a retry makes no progress while the disk is full.
     let operations = disk.operations();
-    assert_eq!(driver.settle().unwrap(), []);
+    assert_eq!(driver.run_until_idle().unwrap(), []);
     assert_eq!(disk.operations(), operations);
     driver.writer.try_again();
-    assert_eq!(driver.settle().unwrap(), []);
+    assert_eq!(driver.run_until_idle().unwrap(), []);
     assert!(driver.writer.waits_for_room());
     assert_eq!(driver.writer.flushed_end(), flushed);
 
     disk.limit_room(None);
     driver.writer.try_again();
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(count(&events, LogEvent::DiskHasRoom), 1);
     assert!(driver.writer.why_full().is_none());
     assert_eq!(driver.writer.flushed_end(), driver.writer.appended_end());
@@ -115,11 +115,14 @@ fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
     driver
         .writer
         .trim(quorate_raft::OffsetAndEpoch { offset, ..start });
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(count(&events, LogEvent::Trimmed { start }), 1);
     disk.limit_room(None);
     driver.writer.try_again();
-    assert_eq!(count(&driver.settle().unwrap(), LogEvent::DiskHasRoom), 1);
+    assert_eq!(
+        count(&driver.run_until_idle().unwrap(), LogEvent::DiskHasRoom),
+        1
+    );
     assert_eq!(disk.content(&log_path(0)), None);
 }
 
@@ -133,7 +136,7 @@ fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
         RESERVE as usize
     );
     driver.append(2, 500, 1);
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(count(&events, LogEvent::DiskFull), 0);
     assert_eq!(driver.writer.flushed_end(), Offset(2));
     // Replacing the old checkpoint freed enough space to recreate the reserve file.
@@ -168,7 +171,7 @@ fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_room() {
     driver.append(1, 500, 1);
     driver.append(2, 500, 2);
     driver.append(2, 500, 3);
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(count(&events, LogEvent::DiskFull), 1);
     assert_eq!(
         driver.writer.flushed_end(),
@@ -177,11 +180,11 @@ fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_room() {
     );
     assert_eq!(disk.content(&file("leader-epoch-checkpoint.tmp")), None);
     driver.writer.try_again();
-    assert_eq!(driver.settle().unwrap(), []);
+    assert_eq!(driver.run_until_idle().unwrap(), []);
 
     disk.limit_room(None);
     driver.writer.try_again();
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(count(&events, LogEvent::DiskHasRoom), 1);
     assert_eq!(driver.writer.flushed_end(), Offset(4));
 }
@@ -192,7 +195,7 @@ fn a_failed_flush_stays_final_on_a_full_disk_too() {
     roll_once(&mut driver);
     driver.append(1, 4000, 1);
     disk.fail_flush(1);
-    driver.settle().unwrap_err();
+    driver.run_until_idle().unwrap_err();
     disk.limit_room(None);
     driver.writer.try_again();
     assert!(driver.writer.poll().is_none());
@@ -203,7 +206,7 @@ fn a_full_disk_at_the_write_of_a_group_is_final() {
     let (disk, mut driver) = nearly_full(0);
     driver.append(1, 500, 1);
     disk.fail_write(1, std::io::ErrorKind::StorageFull);
-    let error = driver.settle().unwrap_err();
+    let error = driver.run_until_idle().unwrap_err();
     assert!(
         error.to_string().contains("00000000000000000000.log"),
         "{error}"
@@ -217,11 +220,11 @@ fn a_cut_into_a_sealed_segment_waits_for_room_and_is_done_then() {
     roll_once(&mut driver);
     let end = driver.writer.flushed_end();
     driver.truncate(end.0 - 2, 1);
-    assert_eq!(driver.settle().unwrap(), []);
+    assert_eq!(driver.run_until_idle().unwrap(), []);
     assert_eq!(driver.writer.flushed_end(), end);
     disk.limit_room(None);
     driver.writer.try_again();
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert!(
         events
             .iter()
@@ -236,11 +239,11 @@ fn a_log_that_waits_for_room_can_be_closed_and_keeps_all_that_is_flushed() {
     roll_once(&mut driver);
     while driver.writer.unflushed_bytes() == 0 {
         driver.append(1, 4000, 3);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     }
     let flushed = driver.writer.flushed_end();
     driver.writer.close(Some(driver.producers()));
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(events.last(), Some(&LogEvent::Closed));
     disk.limit_room(None);
     let reopened = open(&disk, config(SEGMENT)).unwrap();
@@ -251,7 +254,7 @@ fn a_log_that_waits_for_room_can_be_closed_and_keeps_all_that_is_flushed() {
 fn closed_without_spare() -> (SimDisk, Offset) {
     let (disk, mut driver) = nearly_full(1 << 30);
     driver.writer.close(Some(driver.producers()));
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     disk.remove(&file("segment.spare")).unwrap();
     take_all_room(&disk);
     (disk, driver.writer.flushed_end())
@@ -295,7 +298,7 @@ fn a_crash_at_any_operation_on_a_full_disk_loses_nothing_that_was_flushed() {
         disk.crash_after(before + at);
         let mut flushed = driver.writer.flushed_end();
         let mut survives = |driver: &mut Driver<SimDisk>| {
-            let outcome = driver.settle();
+            let outcome = driver.run_until_idle();
             flushed = driver.writer.flushed_end();
             outcome.is_ok()
         };

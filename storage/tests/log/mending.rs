@@ -12,13 +12,13 @@ use quorate_storage::{
 const SEGMENT: u64 = 16 * 1024;
 
 /// A fake peer that serves records from offset `start`, and optionally a snapshot.
-struct Other {
+struct FakePeer {
     log: Driver<SimDisk>,
     start: Offset,
     snapshot: Option<SnapshotInfo>,
 }
 
-impl OtherCopies for Other {
+impl OtherCopies for FakePeer {
     fn records(&mut self, from: Offset) -> Option<Bytes> {
         let plan = self.log.index.plan(from, 5_000, Offset(i64::MAX));
         plan.filter(|_| from >= self.start)?
@@ -44,8 +44,8 @@ fn log_of(epoch: i32, count: usize) -> Driver<SimDisk> {
     driver
 }
 
-fn other(epoch: i32, count: usize) -> Other {
-    Other {
+fn fake_peer(epoch: i32, count: usize) -> FakePeer {
+    FakePeer {
         log: log_of(epoch, count),
         start: Offset(0),
         snapshot: None,
@@ -54,7 +54,7 @@ fn other(epoch: i32, count: usize) -> Other {
 
 /// Opens the log, repairing it from `other` as a node does at startup. Returns the repair's outcome
 /// as the error if repair is refused.
-fn start(disk: &SimDisk, other: &mut Other) -> Result<Driver<SimDisk>, Mended> {
+fn start(disk: &SimDisk, other: &mut FakePeer) -> Result<Driver<SimDisk>, Mended> {
     for _ in 0..5 {
         match open(disk, config(SEGMENT)) {
             Ok(driver) => return Ok(driver),
@@ -69,7 +69,7 @@ fn start(disk: &SimDisk, other: &mut Other) -> Result<Driver<SimDisk>, Mended> {
 
 #[test]
 fn changed_bytes_in_every_batch_come_back_and_no_record_is_lost() {
-    let (own, mut other) = (log_of(1, 13), other(1, 13));
+    let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
     let records = own.read_all();
     for offset in 0..13 {
         for byte in [7, 15, 1_000] {
@@ -87,7 +87,7 @@ fn changed_bytes_in_every_batch_come_back_and_no_record_is_lost() {
 
 #[test]
 fn missing_and_short_segments_come_back_after_a_clean_stop() {
-    let (own, mut other) = (log_of(1, 13), other(1, 13));
+    let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
     let (disk, records) = (own.disk.clone(), own.read_all());
     own.close();
     disk.remove(&log_path(0)).unwrap();
@@ -101,19 +101,28 @@ fn records_of_another_epoch_and_a_lost_end_change_nothing() {
     let disk = log_of(1, 13).disk;
     disk.flip(&log_path(5), 1_000, 0x10);
     let files = all_files(&disk, &dir());
-    assert_eq!(start(&disk, &mut other(2, 13)).err(), Some(Mended::Lacking));
-    assert_eq!(start(&disk, &mut other(1, 5)).err(), Some(Mended::Lacking));
+    assert_eq!(
+        start(&disk, &mut fake_peer(2, 13)).err(),
+        Some(Mended::Lacking)
+    );
+    assert_eq!(
+        start(&disk, &mut fake_peer(1, 5)).err(),
+        Some(Mended::Lacking)
+    );
     assert_eq!(all_files(&disk, &dir()), files);
 
     let disk = log_of(1, 13).disk;
     disk.edit(&log_path(10), |content| content.truncate(4_000));
-    assert_eq!(start(&disk, &mut other(1, 13)).err(), Some(Mended::Unsafe));
+    assert_eq!(
+        start(&disk, &mut fake_peer(1, 13)).err(),
+        Some(Mended::Unsafe)
+    );
 }
 
 #[test]
 fn records_that_the_others_have_removed_are_replaced_only_by_a_snapshot_that_covers_them() {
     let compacted = |count| {
-        let mut other = other(1, count);
+        let mut other = fake_peer(1, count);
         let policy = CleanupPolicy {
             cleanup: Cleanup::Compact,
             ..CleanupPolicy::default()

@@ -20,7 +20,7 @@ struct Log {
 }
 
 /// A created snapshot, its file contents, and the amount of reading it took.
-struct Made {
+struct CreatedSnapshot {
     info: Option<SnapshotInfo>,
     content: Option<Vec<u8>>,
     log_bytes: u64,
@@ -46,7 +46,7 @@ impl Log {
         self.state.follow(Instant(0), &header, &batch);
         self.outline.follow(&header, &batch, &self.state);
         self.driver.writer.append(stamped(batch));
-        self.driver.settle().unwrap();
+        self.driver.run_until_idle().unwrap();
     }
 
     fn fill(&mut self, count: usize, rng: &mut Rng) {
@@ -70,14 +70,14 @@ impl Log {
     }
 
     /// Builds the snapshot that `plan` describes on a copy of the disk.
-    fn try_out(&self, plan: &SnapshotPlan) -> Made {
+    fn try_out(&self, plan: &SnapshotPlan) -> CreatedSnapshot {
         let (disk, mut log_bytes) = (self.driver.disk.duplicate(), 0);
         let mut count = |bytes| {
             log_bytes += bytes;
             true
         };
         let info = plan.run(&disk, &mut count).unwrap();
-        Made {
+        CreatedSnapshot {
             content: (info.as_ref()).and_then(|info| disk.content(&info.path(&dir()))),
             info,
             log_bytes,
@@ -87,7 +87,7 @@ impl Log {
 
     /// Creates a snapshot from in-memory checkpoints, and asserts that it equals one created by
     /// reading the log.
-    fn make(&mut self, plan: SnapshotPlan) -> Made {
+    fn make(&mut self, plan: SnapshotPlan) -> CreatedSnapshot {
         let read = self.try_out(&plan);
         let made = self.try_out(&plan.with_outline(&self.outline));
         assert_eq!((&made.info, &made.content), (&read.info, &read.content));

@@ -112,7 +112,7 @@ fn a_read_from_inside_a_batch_gives_that_batch() {
     (0..5).for_each(|index| builder.push(NewRecord::value(index, b"x")));
     driver.writer.append(stamped(builder.build()));
     driver.writer.append(batch(Offset(5), Epoch(1), 700, 1));
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert_eq!(read(&driver, 3, 0, 100), [0]);
     assert!(
         read(&driver, 3, 0, 4).is_empty(),
@@ -129,7 +129,7 @@ fn a_read_that_was_planned_before_a_truncation_never_gives_other_records() {
             .collect();
         driver.truncate(end, 1);
         let new: Vec<_> = (0..4).map(|tag| driver.append(2, 700, 100 + tag)).collect();
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         assert_ne!(plans[0].generation(), driver.index.generation());
         for (from, plan) in plans.iter().enumerate() {
             match plan.run(&driver.disk) {
@@ -208,7 +208,7 @@ fn a_log_on_real_files_is_written_read_verified_and_dumped() {
     assert_eq!(driver.opened.epochs, [(1, 0), (2, 150)]);
     assert!(driver.read_all() == bytes_of(&written));
     driver.truncate(100, 1);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     written.truncate(100);
     written.extend(driver.fill(3, 5, 1000));
     let mut checked = 0;

@@ -23,7 +23,7 @@ fn crashed_with(sizes: &[usize]) -> (SimDisk, Vec<StampedBatch>) {
     let mut batches = Vec::new();
     for (tag, size) in sizes.iter().enumerate() {
         batches.push(driver.append(1, *size, tag as u64));
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     }
     (disk, batches)
 }
@@ -48,7 +48,7 @@ fn assert_opens_with(disk: &SimDisk, batches: &[StampedBatch], what: &str) {
     let mut driver = open(disk, config(SEGMENT)).unwrap_or_else(|error| panic!("{what}: {error}"));
     assert_same(&driver.read_all(), batches, what);
     let next = driver.append(2, 300, 77);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     let again = open(disk, config(SEGMENT)).unwrap();
     let expected = [batches, &[next]].concat();
     assert_eq!(
@@ -198,7 +198,7 @@ fn a_killed_log_whose_last_segment_is_an_older_copy_is_refused_once_the_end_was_
     driver.fill(1, 2, 700);
     assert!(driver.writer.has_unnoted_end());
     driver.writer.note_end();
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert!(!driver.writer.has_unnoted_end());
     let image = disk.duplicate();
     image.edit(&log_path(2), |bytes| *bytes = first);
@@ -245,7 +245,7 @@ fn a_segment_that_is_full_to_the_last_byte_is_no_empty_one() {
         for tag in 0..10 {
             batches.push(driver.append(1, 700, tag));
         }
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         driver.close();
         assert_opens_with(&disk, &batches, "closed and appended to");
     }
@@ -263,7 +263,7 @@ fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
     let batches: Vec<_> = (0..16)
         .map(|tag| driver.append(1, 16 * 1024, tag))
         .collect();
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert_eq!(driver.writer.stats().groups, 1);
     for filler in [0, 1] {
         let image = disk.duplicate();
@@ -295,7 +295,7 @@ fn any_part_of_an_unflushed_group_leaves_a_prefix_of_it() {
     let flushed: Vec<_> = [&before[..], &driver.fill(1, 1, 900)].concat();
     let old = driver.disk.content(&log_path(1)).unwrap();
     let group = [driver.append(1, 600, 1), driver.append(1, 2500, 2)];
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     let new = driver.disk.content(&log_path(1)).unwrap();
     let changed: Vec<usize> = (0..old.len() / 512)
         .filter(|sector| old[sector * 512..][..512] != new[sector * 512..][..512])
@@ -557,7 +557,7 @@ fn a_directory_written_by_kafka_is_taken_over() {
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     assert!(!driver.opened.report.is_foreign);
     driver.append(2, 700, 1);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     assert_eq!(driver.index.flushed_end(), Offset(end.0 + 1));
 }
 
@@ -664,7 +664,7 @@ fn a_record_that_looks_like_a_mark_makes_no_segment_active() {
     base[17..21].copy_from_slice(&crc.to_be_bytes());
     let poison = stamped(base);
     driver.writer.append(poison.clone());
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     driver.close();
     assert_eq!(disk.content(&log_path(0)).unwrap().len(), 16_384);
     assert_opens_with(&disk, &[poison], "a record like a mark");

@@ -14,7 +14,7 @@ fn recovery_point_counts_at_each_place_in_its_segment() {
         driver.fill(1, batches, 700);
         let point = LogCommand::Prove(driver.producers());
         driver.writer.on_command(point);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         driver.fill(1, 30 - batches, 700);
         drop(driver);
         let opened = open(&disk, config(8192)).unwrap().opened;

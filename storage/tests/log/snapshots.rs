@@ -50,7 +50,7 @@ fn update(
         }
         append(driver, builder.build());
     }
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
 }
 
 fn append(driver: &mut Driver<SimDisk>, bytes: Vec<u8>) {
@@ -119,7 +119,7 @@ fn trim(driver: &mut Driver<SimDisk>, snapshot: &SnapshotInfo) -> Offset {
     let offset = driver.index.segment_of(snapshot.id.offset).unwrap();
     let epoch = driver.index.epoch_before(offset).unwrap_or(Epoch(0));
     driver.writer.trim(OffsetAndEpoch { offset, epoch });
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     offset
 }
 
@@ -185,7 +185,7 @@ fn deletions_stay_for_as_long_as_the_policy_says() {
             ..NewRecord::default()
         });
         append(driver, builder.build());
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     };
     more(&mut driver, 1);
     let second = make(&driver, Some(&first), compact(), 1099);
@@ -302,7 +302,7 @@ fn log_that_a_snapshot_replaces_goes_on_behind_it() {
         .writer
         .append(crate::common::batch(Offset(9), Epoch(1), 700, 1));
     follower.writer.replace(snapshot.id, Generation(1), false);
-    let events = follower.settle().unwrap();
+    let events = follower.run_until_idle().unwrap();
     let replaced = LogEvent::Replaced {
         generation: Generation(1),
         at: snapshot.id,
@@ -426,7 +426,7 @@ fn crash_at_any_operation_leaves_the_whole_state() {
             let epoch = Epoch(1);
             driver.writer.trim(OffsetAndEpoch { offset, epoch });
         }
-        driver.settle().ok()?;
+        driver.run_until_idle().ok()?;
         remove_older_snapshots(disk, &dir(), snapshot.id.offset).ok()
     };
     for replaces in [false, true] {
@@ -505,7 +505,7 @@ fn offsets_of_groups_outlive_their_records_under_both_policies() {
             before = Some(snapshot);
         }
         commit(&mut driver, &mut expected, &mut rng);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         drop(driver);
         let opened = quorate_storage::open_log(disk, config(16 * 1024), Epoch(9)).unwrap();
         assert!(expected.iter().count() > 4);
@@ -539,7 +539,7 @@ fn search_by_time_finds_the_same_record_as_a_look_at_all() {
                     commit(&mut driver, &mut GroupOffsets::default(), &mut rng);
                 }
             }
-            driver.settle().unwrap();
+            driver.run_until_idle().unwrap();
             if round == 1 {
                 let made = make(&driver, None, compact(), 10);
                 // Segments still have some of the replaced records.

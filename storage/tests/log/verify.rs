@@ -19,7 +19,7 @@ fn log(is_clean: bool) -> (TempDir, PathBuf) {
     for number in 0..300 {
         driver.append(1 + number / 150, 1000, number as u64);
     }
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     let state = ElectionState {
         epoch: Epoch(2),
         leader_id: None,

@@ -31,7 +31,7 @@ fn name_voters(driver: &mut Driver<SimDisk>, epoch: i32, ids: &[NodeId]) {
 }
 
 /// Recovers a copy of the log and returns the offset and node ids of each voter set.
-fn found(disk: &SimDisk) -> Vec<(i64, Vec<NodeId>)> {
+fn recovered_voter_sets(disk: &SimDisk) -> Vec<(i64, Vec<NodeId>)> {
     let opened = open_log(disk.duplicate(), config(SEGMENT), Epoch(9)).unwrap();
     let sets = opened.voters.iter().map(|set| {
         let ids = set.voters.voters.iter().map(|voter| voter.key.id);
@@ -56,16 +56,20 @@ fn voters_are_found_after_a_clean_stop_and_after_a_crash() {
     driver.fill(2, 2, 900);
     let all = [(3, vec![1, 2, 3]), (204, vec![1, 2, 3, 4])];
     assert!(identity_names_voters(&disk));
-    assert_eq!(found(&disk), all, "after a crash");
+    assert_eq!(recovered_voter_sets(&disk), all, "after a crash");
     let crashed = disk.duplicate();
     driver.close();
-    assert_eq!(found(&disk), all, "after a clean stop");
+    assert_eq!(recovered_voter_sets(&disk), all, "after a clean stop");
 
     let mut driver = open(&crashed, config(SEGMENT)).unwrap();
     driver.truncate(204, 1);
     driver.fill(3, 1, 900);
     driver.close();
-    assert_eq!(found(&crashed), all[..1], "after a truncation");
+    assert_eq!(
+        recovered_voter_sets(&crashed),
+        all[..1],
+        "after a truncation"
+    );
 }
 
 #[test]
@@ -78,7 +82,7 @@ fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
         name_voters(&mut driver, 1, &[1]);
         driver.fill(1, 1, filler);
         name_voters(&mut driver, 1, &[1, 2]);
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         let bytes = disk.content(&segment).unwrap();
         let at = bytes.windows(last.len()).position(|one| one == &last[..]);
         (disk, at.unwrap())
@@ -88,7 +92,7 @@ fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
     let (disk, at) = write(200 + 504 - write(200).1);
     assert_eq!(at, 504);
     disk.edit(&segment, |bytes| bytes[at..512].fill(0));
-    assert_eq!(found(&disk), [(0, vec![1])]);
+    assert_eq!(recovered_voter_sets(&disk), [(0, vec![1])]);
 }
 
 #[test]
@@ -105,9 +109,9 @@ fn identity_says_it_before_the_log_does() {
             break;
         }
         driver.complete(0).unwrap();
-        assert!(identity_names_voters(&disk) || found(&disk).is_empty());
+        assert!(identity_names_voters(&disk) || recovered_voter_sets(&disk).is_empty());
     }
-    assert_eq!(found(&disk), [(4, vec![1, 2])]);
+    assert_eq!(recovered_voter_sets(&disk), [(4, vec![1, 2])]);
 }
 
 #[test]
@@ -119,11 +123,11 @@ fn first_voters_are_those_that_the_quorum_was_formatted_with() {
     let content = [snapshot_header_batch(0), named, footer].concat();
     let path = dir().join("00000000000000000000-0000000000.checkpoint");
     disk.put(&path, &content);
-    assert_eq!(found(&disk), [(-1, vec![5])]);
+    assert_eq!(recovered_voter_sets(&disk), [(-1, vec![5])]);
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     assert!(identity_names_voters(&disk));
     name_voters(&mut driver, 1, &[5]);
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     driver.close();
-    assert_eq!(found(&disk), [(-1, vec![5]), (0, vec![5])]);
+    assert_eq!(recovered_voter_sets(&disk), [(-1, vec![5]), (0, vec![5])]);
 }

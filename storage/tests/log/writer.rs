@@ -6,7 +6,7 @@ use common::{QUORUM_EPOCH, bytes_of, config, dir, is_prepare, log_path, open};
 use quorate_format::{BATCH_BYTES_LIMIT, decode_epoch_checkpoint};
 use quorate_raft::{Generation, Offset};
 use quorate_storage::sim_disk::SimDisk;
-use quorate_storage::{Disk, Io, LogConfig, LogEvent, Zeros, open_log};
+use quorate_storage::{Disk, Io, LogConfig, LogEvent, ZeroFill, open_log};
 use std::io;
 
 const SEGMENT: u64 = 64 * 1024;
@@ -45,7 +45,7 @@ fn what_is_appended_while_a_group_is_in_flight_becomes_one_group() {
     }
     assert_eq!(driver.writer.unflushed_bytes(), 9 * 700);
     assert_eq!(driver.writer.appended_end(), Offset(10));
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     assert_eq!(flushed_ends(&events), [2, 10]);
     let stats = *driver.writer.stats();
     assert_eq!((stats.groups, stats.flushes, stats.batches), (3, 3, 10));
@@ -92,7 +92,7 @@ fn a_group_is_bounded_and_a_larger_batch_goes_alone() {
     for size in [3000, 3000, 3000, 20_000, 700] {
         driver.append(1, size, 1);
     }
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     // With a limit of 8 KiB, two 3000-byte batches share a group. The other batches get one each.
     assert_eq!(flushed_ends(&events), [2, 4, 5, 6, 7]);
 }
@@ -108,7 +108,7 @@ fn what_was_copied_ahead_and_then_cut_off_is_never_written() {
         let kept = &copied[..(end - 2) as usize];
         let after: Vec<_> = (0..3).map(|tag| driver.append(2, 700, 20 + tag)).collect();
         driver.start();
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         let content = driver.disk.content(&log_path(0)).unwrap();
         let expected = bytes_of(&[kept, &after].concat()).concat();
         assert!(
@@ -127,7 +127,7 @@ fn the_durable_part_of_the_tail_block_is_written_again_unchanged() {
         expected.extend_from_slice(&driver.append(1, 333, tag).bytes);
         driver.start();
         let image = driver.disk.content(&log_path(0)).unwrap();
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         let after = driver.disk.content(&log_path(0)).unwrap();
         let before = expected.len() - 333;
         assert!(image[..before] == after[..before], "batch {tag}");
@@ -206,7 +206,7 @@ fn an_interrupted_write_is_done_again_and_another_failure_is_final() {
     for kind in [io::ErrorKind::Interrupted, io::ErrorKind::WouldBlock] {
         let mut driver = with_group_in_flight();
         driver.disk.fail_write(1, kind);
-        let events = driver.settle().unwrap();
+        let events = driver.run_until_idle().unwrap();
         assert_eq!(flushed_ends(&events), [2]);
         assert_eq!(driver.read_all().len(), 2);
     }
@@ -254,7 +254,10 @@ fn commands_after_close_are_ignored() {
     driver.writer.close(Some(driver.producers()));
     driver.append(1, 700, 2);
     driver.truncate(0, 1);
-    assert_eq!(driver.settle().unwrap().last(), Some(&LogEvent::Closed));
+    assert_eq!(
+        driver.run_until_idle().unwrap().last(),
+        Some(&LogEvent::Closed)
+    );
     driver.append(1, 700, 3);
     assert!(driver.writer.poll().is_none());
     let reopened = open(&driver.disk, config(8192)).unwrap();
@@ -270,7 +273,7 @@ fn a_batch_larger_than_a_segment_gets_one_of_its_own() {
         .enumerate()
     {
         expected.push(driver.append(1, size, tag as u64));
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     }
     let disk = driver.disk.clone();
     assert!(driver.read_all() == bytes_of(&expected));
@@ -292,7 +295,7 @@ fn the_largest_batch_is_written_flushed_and_recovered() {
         driver.append(1, 700, 1),
         driver.append(1, BATCH_BYTES_LIMIT, 2),
     ];
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     let torn = disk.duplicate();
     assert!(open(&disk, usual.clone()).unwrap().read_all() == bytes_of(&batches));
     torn.edit(&log_path(1), |bytes| {
@@ -309,7 +312,7 @@ fn a_truncation_waits_for_the_group_in_flight_and_drops_what_waits_behind_it() {
     driver.truncate(1, 7);
     assert_eq!(driver.writer.appended_end(), Offset(1));
     let new = driver.append(1, 700, 61);
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     let [LogEvent::Flushed(first), truncated, LogEvent::Flushed(last)] = &events[..] else {
         panic!("{events:?}");
     };
@@ -345,7 +348,7 @@ fn a_truncation_of_what_was_never_written_cuts_nothing_and_is_reported() {
         names.iter().filter(|name| name.ends_with(".log")).count()
     };
     let before = segments(&driver);
-    let events = driver.settle().unwrap();
+    let events = driver.run_until_idle().unwrap();
     let truncated = LogEvent::Truncated {
         generation: Generation(2),
         end_offset: Offset(2),
@@ -367,7 +370,7 @@ fn a_truncation_across_segments_keeps_what_is_before_it() {
         let mut batches = driver.fill(1, 20, 700);
         batches.extend(driver.fill(2, 5, 700));
         driver.truncate(end, 1);
-        let events = driver.settle().unwrap();
+        let events = driver.run_until_idle().unwrap();
         assert_eq!(events.len(), 1, "{end}: {events:?}");
         batches.truncate(end as usize);
         batches.extend(driver.fill(1 + i32::from(end > 20), 3, 700));
@@ -388,9 +391,9 @@ fn a_truncation_to_no_batch_boundary_is_an_error_and_changes_nothing() {
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     (0..3).for_each(|index| builder.push(NewRecord::value(index, b"x")));
     driver.writer.append(stamped(builder.build()));
-    driver.settle().unwrap();
+    driver.run_until_idle().unwrap();
     driver.truncate(2, 1);
-    let error = driver.settle().unwrap_err();
+    let error = driver.run_until_idle().unwrap_err();
     assert!(
         error.to_string().contains("no batch ends at offset 2"),
         "{error}"
@@ -489,11 +492,11 @@ fn no_group_makes_its_file_longer_in_any_segment() {
             3 => drop(driver.fill(2, 100, 700)),
             _ => {}
         }
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
         for tag in 0..8 {
             driver.append(2, 3000, tag);
             assert_eq!(active_bytes(&driver.disk), prepared, "round {round}");
-            driver.settle().unwrap();
+            driver.run_until_idle().unwrap();
         }
     }
     assert!(driver.writer.stats().rolls > 0);
@@ -536,14 +539,14 @@ fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
 fn segment_without_zeros_ends_early_once_zeros_are_wanted_again() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8 << 20)).unwrap();
-    driver.writer.set_zeros(Zeros::Skip);
+    driver.writer.set_zero_fill(ZeroFill::Skip);
     for _ in 0..10 {
         assert_eq!(zeros_after(&mut driver, 1_000_000), 0);
     }
     assert_eq!(driver.writer.stats().rolls, 1);
-    driver.writer.set_zeros(Zeros::Yield);
+    driver.writer.set_zero_fill(ZeroFill::Yield);
     assert_eq!(zeros_after(&mut driver, 700), 0);
-    driver.writer.set_zeros(Zeros::Write);
+    driver.writer.set_zero_fill(ZeroFill::Write);
     assert_eq!(zeros_after(&mut driver, 700), 8 << 20);
     driver.fill(1, 5, 700);
     assert_eq!(driver.writer.stats().rolls, 2);
@@ -555,7 +558,7 @@ fn segment_without_zeros_ends_early_once_zeros_are_wanted_again() {
 #[test]
 fn zeros_that_yield_stay_just_ahead_of_the_log() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
-    driver.writer.set_zeros(Zeros::Yield);
+    driver.writer.set_zero_fill(ZeroFill::Yield);
     let zeros: u64 = (0..40).map(|_| zeros_after(&mut driver, 100_000)).sum();
     assert!((4_000_000..5_000_000).contains(&zeros), "{zeros} bytes");
 }
@@ -579,6 +582,6 @@ fn each_group_has_only_zeros_after_its_end_and_a_whole_mark() {
             *group.data == *expected && quorate_format::is_mark(&group.mark),
             "group {tag}"
         );
-        driver.settle().unwrap();
+        driver.run_until_idle().unwrap();
     }
 }

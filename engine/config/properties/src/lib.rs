@@ -253,7 +253,7 @@ mod tests {
         parse(text).unwrap().into_iter().map(entry).collect()
     }
 
-    fn one(text: &str) -> (String, String) {
+    fn parse_single_entry(text: &str) -> (String, String) {
         let mut all = pairs(text);
         assert_eq!(all.len(), 1, "{all:?}");
         let (key, value, _) = all.remove(0);
@@ -270,18 +270,22 @@ mod tests {
             "  a \t=  b c",
             "a : b c",
         ] {
-            assert_eq!(one(text), ("a".into(), "b c".into()), "{text:?}");
+            assert_eq!(
+                parse_single_entry(text),
+                ("a".into(), "b c".into()),
+                "{text:?}"
+            );
         }
     }
 
     #[test]
     fn only_the_first_separator_counts() {
         assert_eq!(
-            one("listeners=CONTROLLER://h:1"),
+            parse_single_entry("listeners=CONTROLLER://h:1"),
             ("listeners".into(), "CONTROLLER://h:1".into())
         );
-        assert_eq!(one("a==b"), ("a".into(), "=b".into()));
-        assert_eq!(one("a"), ("a".into(), String::new()));
+        assert_eq!(parse_single_entry("a==b"), ("a".into(), "=b".into()));
+        assert_eq!(parse_single_entry("a"), ("a".into(), String::new()));
     }
 
     #[test]
@@ -321,21 +325,27 @@ mod tests {
 
     #[test]
     fn a_continued_line_may_begin_like_a_comment() {
-        assert_eq!(one("a=1\\\n#2"), ("a".into(), "1#2".into()));
+        assert_eq!(parse_single_entry("a=1\\\n#2"), ("a".into(), "1#2".into()));
     }
 
     #[test]
     fn a_comment_cannot_be_continued() {
-        assert_eq!(one("# comment \\\na=1"), ("a".into(), "1".into()));
+        assert_eq!(
+            parse_single_entry("# comment \\\na=1"),
+            ("a".into(), "1".into())
+        );
     }
 
     #[test]
     fn escapes_stand_for_characters() {
         assert_eq!(
-            one("a\\ b\\=c=\\t\\u00e4\\z\\\\"),
+            parse_single_entry("a\\ b\\=c=\\t\\u00e4\\z\\\\"),
             ("a b=c".into(), "\täz\\".into())
         );
-        assert_eq!(one("a=\\uD83D\\uDE00"), ("a".into(), "😀".into()));
+        assert_eq!(
+            parse_single_entry("a=\\uD83D\\uDE00"),
+            ("a".into(), "😀".into())
+        );
     }
 
     #[test]

@@ -54,7 +54,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     found
 }
 
-fn refused<T: std::fmt::Debug>(result: Result<T, FormatError>, parts: &[&str]) {
+fn assert_refused<T: std::fmt::Debug>(result: Result<T, FormatError>, parts: &[&str]) {
     let message = result.unwrap_err().to_string();
     assert!(!message.contains('\n'), "{message}");
     for part in parts {
@@ -89,7 +89,7 @@ fn a_formatted_directory_is_left_alone() {
     let config = config(dir.path(), 1);
     let meta = new(format(&config, request(Some(CLUSTER))));
     let before = files(dir.path());
-    refused(
+    assert_refused(
         format(&config, request(Some(CLUSTER))),
         &["already formatted", CLUSTER, "--ignore-formatted"],
     );
@@ -109,10 +109,10 @@ fn a_directory_of_another_node_or_cluster_is_refused_with_both_values() {
     let before = files(dir.path());
     let path = meta_path(&own).display().to_string();
     let nodes = ["node.id=1", "node.id=2", "server.properties", &path];
-    refused(format(&other, ignoring(None)), &nodes);
-    refused(check_formatted(&other), &nodes);
+    assert_refused(format(&other, ignoring(None)), &nodes);
+    assert_refused(check_formatted(&other), &nodes);
     let clusters = [CLUSTER, "OTHER", &path];
-    refused(format(&own, ignoring(Some("OTHER"))), &clusters);
+    assert_refused(format(&own, ignoring(Some("OTHER"))), &clusters);
     assert_eq!(files(dir.path()), before);
 }
 
@@ -120,8 +120,8 @@ fn a_directory_of_another_node_or_cluster_is_refused_with_both_values() {
 fn an_unformatted_directory_is_not_started_on() {
     let dir = tempfile::tempdir().unwrap();
     let says = ["not formatted", "quorate format --config server.properties"];
-    refused(check_formatted(&config(dir.path(), 1)), &says);
-    refused(check_formatted(&config(&dir.path().join("no"), 1)), &says);
+    assert_refused(check_formatted(&config(dir.path(), 1)), &says);
+    assert_refused(check_formatted(&config(&dir.path().join("no"), 1)), &says);
     assert!(files(dir.path()).is_empty());
 }
 
@@ -131,9 +131,9 @@ fn an_identity_whose_log_is_missing_is_not_started_on() {
     let config = config(dir.path(), 1);
     new(format(&config, request(None)));
     fs::remove_dir_all(config.topic_dir()).unwrap();
-    refused(check_formatted(&config), &["its log is missing"]);
+    assert_refused(check_formatted(&config), &["its log is missing"]);
     fs::create_dir(config.topic_dir()).unwrap();
-    refused(check_formatted(&config), &["its log is missing"]);
+    assert_refused(check_formatted(&config), &["its log is missing"]);
 }
 
 #[test]
@@ -143,7 +143,7 @@ fn a_log_without_identity_is_not_formatted_over() {
     new(format(&config, request(None)));
     fs::remove_file(meta_path(&config)).unwrap();
     fs::write(config.topic_dir().join("00000000000000000000.log"), "x").unwrap();
-    refused(format(&config, request(None)), &["contains a log"]);
+    assert_refused(format(&config, request(None)), &["contains a log"]);
 }
 
 #[test]
@@ -165,7 +165,7 @@ fn files_of_a_failed_restore_become_no_part_of_another_log() {
         let config = config(dir.path(), 1);
         fs::create_dir(config.topic_dir()).unwrap();
         fs::write(config.topic_dir().join(name), "").unwrap();
-        refused(format(&config, request(None)), &["a format that failed"]);
+        assert_refused(format(&config, request(None)), &["a format that failed"]);
     }
 }
 
@@ -176,9 +176,9 @@ fn a_log_of_another_topic_id_is_not_started_on() {
     new(format(&config, request(None)));
     config.topic_id[15] = 2;
     let ids = ["AAAAAAAAAAAAAAAAAAAAAQ", "AAAAAAAAAAAAAAAAAAAAAg"];
-    refused(check_formatted(&config), &ids);
+    assert_refused(check_formatted(&config), &ids);
     fs::write(config.topic_dir().join(PARTITION_METADATA), "version: 1").unwrap();
-    refused(check_formatted(&config), &["partition.metadata is damaged"]);
+    assert_refused(check_formatted(&config), &["partition.metadata is damaged"]);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn cluster_ids_that_would_break_a_line_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     for given in ["", "a b", "a\nb", "ä", &"x".repeat(256)] {
-        refused(
+        assert_refused(
             format(&config, request(Some(given))),
             &["is not a valid cluster id"],
         );
@@ -204,7 +204,7 @@ fn directory_that_kafka_formatted_is_taken() {
     let config = config(dir.path(), 7);
     let meta = new(format(&config, request(Some(CLUSTER))));
     fs::remove_file(config.topic_dir().join(PARTITION_METADATA)).unwrap();
-    refused(check_formatted(&config), &["its log is missing"]);
+    assert_refused(check_formatted(&config), &["its log is missing"]);
     // With static voters, the snapshot does not list them.
     let snapshot = config.topic_dir().join(BOOTSTRAP_SNAPSHOT);
     fs::write(&snapshot, b"").unwrap();
@@ -214,7 +214,7 @@ fn directory_that_kafka_formatted_is_taken() {
     // If other files are present, the snapshot does not indicate a new directory.
     fs::write(&snapshot, b"").unwrap();
     fs::write(config.topic_dir().join("quorum-state"), b"").unwrap();
-    refused(check_formatted(&config), &["its log is missing"]);
+    assert_refused(check_formatted(&config), &["its log is missing"]);
 }
 
 fn joining(dir: &Path, node_id: NodeId, servers: &str) -> ServerConfig {
@@ -244,7 +244,7 @@ fn first_voters(config: &ServerConfig) -> Vec<(NodeId, String)> {
 fn first_voters_stand_in_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let alone = joining(&dir.path().join("alone"), 1, "h:1");
-    refused(
+    assert_refused(
         format(&alone, request(None)),
         &["lists only this node", "--standalone"],
     );
@@ -259,13 +259,13 @@ fn first_voters_stand_in_the_log() {
     assert_eq!(meta.directory_id[15], 2);
     assert_eq!(first_voters(&second).len(), 2);
     let third = joining(&dir.path().join("third"), 3, "h:1,h:2");
-    refused(
+    assert_refused(
         format_directory(&third, request(None), &both, None),
         &["does not list node 3"],
     );
     new(format(&third, request(None)));
     assert!(!third.topic_dir().join(BOOTSTRAP_SNAPSHOT).exists());
-    refused(
+    assert_refused(
         format_directory(
             &config(&dir.path().join("old"), 1),
             request(None),

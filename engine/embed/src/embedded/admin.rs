@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout for a voter change, long enough for new voters to load a snapshot.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a rejected voter change is retried, so that a newly started node can reach the leader.
-const JOIN_TIME: Duration = Duration::from_secs(3);
+const VOTER_CHANGE_RETRY_TIME: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 impl<S: StateMachine> Node<S> {
@@ -118,7 +118,7 @@ impl<S: StateMachine> Node<S> {
     pub fn invite(&self, id: i32, address: &str) {
         let link = &self.handle.runner.link;
         if let Ok(endpoint) = quorate_config::parse_remote(address) {
-            link.invitations
+            link.observers_to_invite
                 .force_push(quorate_raft::Peer { id, endpoint });
             link.wake_loop();
         }
@@ -208,7 +208,9 @@ async fn reassign(runner: &CallRunner, voters: &[i32]) -> Result<(), Error> {
         let ClientError::Server { error: code, .. } = error else {
             return Err(unknown(error));
         };
-        if code != ErrorCode::INVALID_REPLICA_ASSIGNMENT || began.elapsed() > JOIN_TIME {
+        if code != ErrorCode::INVALID_REPLICA_ASSIGNMENT
+            || began.elapsed() > VOTER_CHANGE_RETRY_TIME
+        {
             return Err(Error::NotCommitted(error.to_string()));
         }
         sleep(POLL_INTERVAL).await;

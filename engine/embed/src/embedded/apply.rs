@@ -43,7 +43,7 @@ pub(super) fn run<S: StateMachine>(
         now,
         reads_at: now,
     };
-    while let Some(mut orders) = worker.next_orders(ordered) {
+    while let Some(mut orders) = worker.wait_for_work(ordered) {
         worker.now = Instant::now();
         for order in orders
             .drain(..)
@@ -52,7 +52,7 @@ pub(super) fn run<S: StateMachine>(
             if worker.reads_at <= worker.now {
                 worker.serve_local_reads();
             }
-            worker.carry_out(order);
+            worker.execute(order);
         }
         let _ = link.spare_orders.push(orders);
     }
@@ -63,7 +63,7 @@ pub(super) fn run<S: StateMachine>(
 impl<S: StateMachine> Worker<'_, S> {
     /// Waits for the next batch of work, serving local reads meanwhile. The raft loop sends a
     /// possibly empty batch to announce new reads.
-    fn next_orders(&mut self, ordered: &Receiver<Vec<Order>>) -> Option<Vec<Order>> {
+    fn wait_for_work(&mut self, ordered: &Receiver<Vec<Order>>) -> Option<Vec<Order>> {
         while !self.link.local_reads.is_empty() && !thread_group::is_stopping() {
             match ordered.try_recv() {
                 Ok(orders) => return Some(orders),
@@ -83,12 +83,12 @@ impl<S: StateMachine> Worker<'_, S> {
         while self.now - began < READING_MAX
             && let Some(read) = self.link.local_reads.pop()
         {
-            self.carry_out(read);
+            self.execute(read);
         }
         self.reads_at = self.now + (self.now - began);
     }
 
-    fn carry_out(&mut self, order: Order) {
+    fn execute(&mut self, order: Order) {
         let is_command = order.is_command();
         self.unreported_bytes += order.bytes();
         let report = self.applier.carry_out(order, &FileDisk);
@@ -97,7 +97,7 @@ impl<S: StateMachine> Worker<'_, S> {
             self.link.progress.note_apply_time(self.now - began);
         }
         match report {
-            Some(report) => self.link.reports.push(report),
+            Some(report) => self.link.apply_results.push(report),
             // The loop may be waiting for window space. Wake it periodically, not on each commit.
             None if self.unreported_bytes >= WINDOW_BYTES / 4 => {}
             None => return,

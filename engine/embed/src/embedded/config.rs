@@ -1,6 +1,6 @@
 //! Builds an embedded node's configuration from the same keys that a server uses.
 
-use super::directory::IfEmpty;
+use super::directory::EmptyDirectoryAction;
 use super::free_port::FreePort;
 use super::recovery::Recovery;
 use quorate_config::sources::Sources;
@@ -25,7 +25,7 @@ pub struct Config {
     sources: Sources,
     /// An error in a constructor argument, reported when the node starts.
     fault: Option<String>,
-    if_empty: IfEmpty,
+    if_empty: EmptyDirectoryAction,
     recovers: bool,
     recovery: Recovery,
     /// The node id and host of a sole voter that was configured with port 0.
@@ -37,7 +37,7 @@ pub struct Config {
 /// A validated configuration, ready to start a node.
 pub(super) struct Setup {
     pub server: ServerConfig,
-    pub if_empty: IfEmpty,
+    pub if_empty: EmptyDirectoryAction,
     pub recovers: Option<Recovery>,
     pub has_new_addresses: bool,
     /// The ephemeral port reserved for this run.
@@ -119,7 +119,7 @@ impl Config {
     /// quorum if it finds none within 2 s.
     pub fn format_if_empty(self) -> Self {
         Self {
-            if_empty: IfEmpty::Format,
+            if_empty: EmptyDirectoryAction::Format,
             ..self
         }
     }
@@ -145,7 +145,7 @@ impl Config {
     /// voter needs the same file. The rules of [`format_if_empty`](Self::format_if_empty) apply.
     pub fn restore_if_empty(self, backup: impl AsRef<Path>) -> Self {
         Self {
-            if_empty: IfEmpty::Restore(backup.as_ref().to_owned()),
+            if_empty: EmptyDirectoryAction::Restore(backup.as_ref().to_owned()),
             ..self
         }
     }
@@ -185,7 +185,7 @@ impl Config {
         Self {
             sources: Sources::new(SOURCE, file),
             fault,
-            if_empty: IfEmpty::Refuse,
+            if_empty: EmptyDirectoryAction::Refuse,
             recovers: false,
             recovery: Recovery::default(),
             needs_port: None,

@@ -14,19 +14,19 @@ const CREDIT_MAX: Duration = Duration::from_millis(50);
 /// other busy processes cannot starve it.
 pub(super) struct CpuShare {
     /// The earliest time of the next yield.
-    due: Instant,
+    next_yield_at: Instant,
 }
 
 impl CpuShare {
     pub(super) fn new() -> Self {
         Self {
-            due: Instant::now(),
+            next_yield_at: Instant::now(),
         }
     }
 
     pub(super) fn give_way(&mut self) {
         let began = Instant::now();
-        if self.due <= began {
+        if self.next_yield_at <= began {
             std::thread::yield_now();
             self.charge(began, began.elapsed());
         }
@@ -34,7 +34,7 @@ impl CpuShare {
 
     fn charge(&mut self, began: Instant, waited: Duration) {
         let earliest = began.checked_sub(CREDIT_MAX).unwrap_or(began);
-        self.due = self.due.max(earliest) + 2 * waited;
+        self.next_yield_at = self.next_yield_at.max(earliest) + 2 * waited;
     }
 }
 
@@ -46,11 +46,11 @@ mod tests {
     fn a_busy_cpu_at_most_doubles_the_time_of_the_work() {
         let (step, time_slice) = (Duration::from_micros(100), Duration::from_millis(3));
         let mut share = CpuShare::new();
-        let start = share.due + Duration::from_secs(60);
+        let start = share.next_yield_at + Duration::from_secs(60);
         let mut now = start;
         for _ in 0..10_000 {
             now += step;
-            if share.due <= now {
+            if share.next_yield_at <= now {
                 share.charge(now, time_slice);
                 now += time_slice;
             }

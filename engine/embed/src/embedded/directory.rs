@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 /// The action to take at startup if the data directory has no log.
 #[derive(Clone, Debug)]
-pub(super) enum IfEmpty {
+pub(super) enum EmptyDirectoryAction {
     Refuse,
     Format,
     Restore(PathBuf),
@@ -21,7 +21,7 @@ pub(super) enum IfEmpty {
 
 pub(super) fn prepare(
     config: &ServerConfig,
-    if_empty: &IfEmpty,
+    if_empty: &EmptyDirectoryAction,
     recovers: Option<Recovery>,
     spec: &Spec,
     next_offset: u64,
@@ -42,7 +42,7 @@ pub(super) fn prepare(
         return recovers.map_or(Ok(()), |options| recover(config, &meta, options));
     }
     let backup = match if_empty {
-        IfEmpty::Refuse => {
+        EmptyDirectoryAction::Refuse => {
             return Err(format!(
                 "{} has no log. If this node ran before, check that its volume is mounted. A new \
                  node needs Config::format_if_empty",
@@ -58,15 +58,15 @@ pub(super) fn prepare(
             )
             .into());
         }
-        IfEmpty::Format => None,
-        IfEmpty::Restore(_) if !config.is_voter() => {
+        EmptyDirectoryAction::Format => None,
+        EmptyDirectoryAction::Restore(_) if !config.is_voter() => {
             return Err(
                 "only the initial voters (Config::new) can restore a backup. A node that joins \
                  needs Config::format_if_empty"
                     .into(),
             );
         }
-        IfEmpty::Restore(path) => Some(path),
+        EmptyDirectoryAction::Restore(path) => Some(path),
     };
     backup.map_or(Ok(()), |path| check_backup(path, spec))?;
     Ok(format_if_empty(config, backup.map(PathBuf::as_path))?)

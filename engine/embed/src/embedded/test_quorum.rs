@@ -96,7 +96,7 @@ impl<S: StateMachine> TestQuorum<S> {
     /// Panics if there is no such node.
     #[must_use]
     pub fn node(&self, id: i32) -> &Node<S> {
-        &self.nodes[self.place(id)]
+        &self.nodes[self.index_of(id)]
     }
 
     /// Restarts node `id` with the state machine `state`, keeping its log and port. Stops the node
@@ -108,14 +108,14 @@ impl<S: StateMachine> TestQuorum<S> {
     /// # Panics
     /// Panics if there is no such node.
     pub fn restart(&mut self, id: i32, state: S) -> Result<&Node<S>, Error> {
-        let place = self.place(id);
+        let place = self.index_of(id);
         // A node that has stopped by itself can start again too.
         let _ = self.nodes[place].stop().wait();
         self.nodes[place] = Node::start(self.configs[place].clone(), state)?;
         Ok(&self.nodes[place])
     }
 
-    fn place(&self, id: i32) -> usize {
+    fn index_of(&self, id: i32) -> usize {
         let place = (1..).take(self.nodes.len()).position(|own| own == id);
         place.unwrap_or_else(|| panic!("the ids are 1 to {}, not {id}", self.nodes.len()))
     }

@@ -49,13 +49,13 @@ pub(super) fn run<S: StateMachine>(
         let ((orders, ordered), own) = (channel(), Arc::clone(&link));
         let started = thread_group::spawn("apply", move || apply::run(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
-        let host = Host {
+        let host = EmbeddedProcess {
             link: Arc::clone(&link),
         };
         let end = LoopEnd {
             link,
             orders,
-            begun: Some(begun),
+            startup_promise: Some(begun),
             has_new_addresses,
         };
         let refusal = server::run_with(config, Purpose::Production, host, Some(end));
@@ -79,11 +79,11 @@ pub(super) fn run<S: StateMachine>(
 }
 
 /// The `Process` implementation for embedded nodes, which leaves process-wide settings alone.
-struct Host {
+struct EmbeddedProcess {
     link: Arc<Link>,
 }
 
-impl Process for Host {
+impl Process for EmbeddedProcess {
     fn attach(&mut self, controls: Controls) -> io::Result<()> {
         self.link.controls.get_or_init(|| controls);
         Ok(())

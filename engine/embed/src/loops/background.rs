@@ -61,7 +61,7 @@ use std::time::Duration;
 use threads::{RESULTS_MAX, Thread, Threads, Worker};
 
 /// Interval between checks that the log directory still exists.
-const WATCH_PAUSE: Duration = Duration::from_secs(5);
+const DIRECTORY_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Minimum free disk space required to measure the benefit of zero-filling.
 const PROBE_FREE_BYTES_MIN: u64 = 16 << 20;
@@ -140,7 +140,7 @@ struct Shared {
     catch_up: Arc<Share>,
     deleted: Option<Arc<DeletedFiles>>,
     durable: Arc<DurableProgress>,
-    zeros_saving_ns: OnceLock<u64>,
+    zero_fill_saving_ns: OnceLock<u64>,
 }
 
 impl Shared {
@@ -155,19 +155,19 @@ impl Shared {
         // Deleted files give up their space as soon as it is needed, so they must raise no alarm.
         let deleted = self.deleted.as_deref().map_or(0, DeletedFiles::bytes);
         self.counts.set_free_bytes(free + deleted);
-        if self.zeros_saving_ns.get().is_none()
+        if self.zero_fill_saving_ns.get().is_none()
             && free >= PROBE_FREE_BYTES_MIN
             && let Ok(saving_ns) = measure_saving_ns(&self.log_dir)
         {
-            self.zeros_saving_ns.get_or_init(|| saving_ns);
+            self.zero_fill_saving_ns.get_or_init(|| saving_ns);
         }
     }
 }
 
 impl Background {
     /// Starts the worker threads for the open log in `log_dir`. `waker` wakes the loop that
-    /// receives results, and `guard` supplies credentials for connecting to peers. The `watch`
-    /// thread calls `check_next_start` periodically.
+    /// receives results, and `guard` supplies credentials for connecting to peers. The
+    /// `watch_log_directory` thread calls `check_next_start` periodically.
     ///
     /// # Errors
     /// Fails if a thread cannot be spawned or the log is missing.
@@ -195,11 +195,11 @@ impl Background {
             catch_up: Share::new(&budget, CATCH_UP_PER_LOG_BYTE),
             budget,
             durable: Arc::default(),
-            zeros_saving_ns: OnceLock::new(),
+            zero_fill_saving_ns: OnceLock::new(),
         });
         let (mailbox, watched) = (Arc::clone(&results), Arc::clone(&shared));
         thread_group::spawn("watch", move || {
-            watch(&watched.dir_watch, &mailbox, &ended, || {
+            watch_log_directory(&watched.dir_watch, &mailbox, &ended, || {
                 watched.measure_disk();
                 check_next_start();
             });
@@ -240,8 +240,8 @@ impl Background {
     }
 
     /// Returns the time that zero-filling saves per write group, once measured.
-    pub(super) fn zeros_saving_ns(&self) -> Option<u64> {
-        self.shared.zeros_saving_ns.get().copied()
+    pub(super) fn zero_fill_saving_ns(&self) -> Option<u64> {
+        self.shared.zero_fill_saving_ns.get().copied()
     }
 
     /// Queues `step` on the given worker thread without blocking.
@@ -258,7 +258,7 @@ impl Background {
         };
         let budget = Arc::clone(&self.shared.budget);
         self.run(thread, move |_| {
-            let _step = (job.zero_bytes() > 0).then(|| budget.zeros.begin());
+            let _step = (job.zero_bytes() > 0).then(|| budget.zero_fill.begin());
             Done::Storage(job.run())
         });
     }
@@ -407,7 +407,7 @@ impl Background {
         failed: impl FnOnce(io::Error) -> Done + Send + 'static,
     ) {
         self.threads
-            .run_alone(Arc::clone(&self.results), step, failed);
+            .run_on_new_thread(Arc::clone(&self.results), step, failed);
     }
 
     /// Returns the current TLS and SASL settings for connecting to peers.
@@ -438,9 +438,14 @@ impl Background {
 
 /// Periodically calls `also` and checks that the log directory still exists. Reports its
 /// disappearance once and exits.
-fn watch(dir: &DirWatch, results: &Mailbox<Done>, ended: &Receiver<()>, mut also: impl FnMut()) {
+fn watch_log_directory(
+    dir: &DirWatch,
+    results: &Mailbox<Done>,
+    ended: &Receiver<()>,
+    mut also: impl FnMut(),
+) {
     also();
-    while ended.recv_timeout(WATCH_PAUSE) == Err(RecvTimeoutError::Timeout) {
+    while ended.recv_timeout(DIRECTORY_CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
         also();
         if let Err(gone) = dir.check() {
             let sent = results.send(Done::DirGone(gone));

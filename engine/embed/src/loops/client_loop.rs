@@ -37,7 +37,7 @@ pub struct LaneIn {
     /// Connections that closed with requests still pending.
     pub gone: Vec<ConnectionId>,
     /// The estimated total processing cost of the requests.
-    weight: usize,
+    estimated_cost: usize,
 }
 
 impl LaneIn {
@@ -137,15 +137,15 @@ impl ClientLoop {
             if !self.lane.requests.send_from(&mut self.pending) {
                 return;
             }
-            self.pending.weight = 0;
+            self.pending.estimated_cost = 0;
         }
     }
 
     fn fill_batch(&mut self) {
-        while self.pending.weight < BATCH_WEIGHT
+        while self.pending.estimated_cost < BATCH_WEIGHT
             && let Some((origin, request)) = self.connections.next_request()
         {
-            self.pending.weight += origin.weight(&request);
+            self.pending.estimated_cost += origin.weight(&request);
             self.pending.requests.push((origin, request));
         }
         self.pending.gone.extend(self.connections.take_abandoned());

@@ -31,7 +31,7 @@ const PAUSE_MAX_NS: u64 = 100_000_000;
 
 /// Maximum credit that background work accumulates while it causes no delay. The credit absorbs
 /// noise in individual write times.
-const SAVED_MAX_NS: u64 = 5_000_000;
+const CREDIT_MAX_NS: u64 = 5_000_000;
 
 /// Counters of started and finished background steps, used to detect overlap with log writes.
 #[derive(Debug, Default)]
@@ -49,11 +49,11 @@ impl Steps {
         Step(self)
     }
 
-    fn ended(&self) -> u64 {
+    fn completed_steps(&self) -> u64 {
         self.ended.load(Relaxed)
     }
 
-    /// Returns whether any step has been active since [`Self::ended`] returned `ended`.
+    /// Returns whether any step has been active since [`Self::completed_steps`] returned `ended`.
     fn has_run_since(&self, ended: u64) -> bool {
         self.begun.load(Relaxed) != ended
     }
@@ -69,7 +69,7 @@ impl Drop for Step<'_> {
 #[derive(Debug, Default)]
 pub(crate) struct DiskBudget {
     clock: Clock,
-    pub zeros: Steps,
+    pub zero_fill: Steps,
     /// Step counters for all background work other than zero-filling.
     pub others: Steps,
     /// The time until which background work pauses. Only the log writer's loop updates this field
@@ -83,7 +83,7 @@ impl DiskBudget {
     /// shortens it.
     fn charge(&self, now: Instant, delay_ns: i64) {
         let from = self.pause_end_ns.load(Relaxed);
-        let from = from.max(now.0.saturating_sub(SAVED_MAX_NS));
+        let from = from.max(now.0.saturating_sub(CREDIT_MAX_NS));
         let end = from.saturating_add_signed(delay_ns.saturating_mul(PAUSE_PER_DELAY));
         (self.pause_end_ns).store(end.min(now.0 + PAUSE_MAX_NS), Relaxed);
     }
@@ -93,7 +93,7 @@ impl DiskBudget {
     }
 
     /// Returns the time until background work may continue.
-    pub(crate) fn pause(&self) -> Duration {
+    pub(crate) fn remaining_pause(&self) -> Duration {
         self.pause_at(self.clock.instant())
     }
 }

@@ -18,13 +18,13 @@ use quorate_storage::disk_io::FlushMethod;
 const FIRST_TRIAL_AFTER: u32 = 1_000;
 
 /// The number of write groups between two trials.
-const TRIAL_EVERY: u32 = 100_000;
+const GROUPS_BETWEEN_TRIALS: u32 = 100_000;
 
 /// The number of consecutive groups that one method writes during a trial.
-const BLOCK_GROUPS: usize = 8;
+const CONSECUTIVE_GROUPS: usize = 8;
 
 /// The number of groups that each method writes in a complete trial.
-const SAMPLES: usize = 16 * BLOCK_GROUPS;
+const SAMPLES: usize = 16 * CONSECUTIVE_GROUPS;
 
 /// The candidates. The first is the default, against which the others are compared.
 const METHODS: [FlushMethod; 3] = FlushMethod::DISTINCT;
@@ -57,7 +57,7 @@ pub(crate) struct FlushTuner {
     /// The index in [`METHODS`] of the method for the next group.
     current: usize,
     /// The number of groups until the next trial, or 0 during a trial.
-    groups_left: u32,
+    groups_until_trial: u32,
     chosen: Option<FlushMethod>,
     samples: [Samples; METHODS.len()],
 }
@@ -71,7 +71,7 @@ impl FlushTuner {
     pub(crate) fn new(flushes_for_each_write: bool) -> Self {
         Self {
             current: 0,
-            groups_left: FIRST_TRIAL_AFTER,
+            groups_until_trial: FIRST_TRIAL_AFTER,
             chosen: None,
             samples: METHODS.map(|method| Samples {
                 nanos: Vec::with_capacity(SAMPLES),
@@ -88,11 +88,11 @@ impl FlushTuner {
     /// have changed.
     #[inline]
     pub(crate) fn on_group(&mut self, nanos: u64) -> Option<FlushMethod> {
-        match self.groups_left {
+        match self.groups_until_trial {
             0 => self.on_sample(nanos)?,
-            1 => (self.groups_left, self.current) = (0, 0),
+            1 => (self.groups_until_trial, self.current) = (0, 0),
             _ => {
-                self.groups_left -= 1;
+                self.groups_until_trial -= 1;
                 return None;
             }
         }
@@ -103,7 +103,7 @@ impl FlushTuner {
     fn on_sample(&mut self, nanos: u64) -> Option<()> {
         let samples = &mut self.samples[self.current];
         samples.nanos.push(nanos);
-        if !samples.nanos.len().is_multiple_of(BLOCK_GROUPS) {
+        if !samples.nanos.len().is_multiple_of(CONSECUTIVE_GROUPS) {
             return None;
         }
         samples.nanos.sort_unstable();
@@ -139,7 +139,7 @@ impl FlushTuner {
             samples.nanos.clear();
             samples.is_dropped = false;
         }
-        self.groups_left = TRIAL_EVERY;
+        self.groups_until_trial = GROUPS_BETWEEN_TRIALS;
     }
 }
 
@@ -193,7 +193,7 @@ mod tests {
     fn a_slow_method_writes_only_one_block() {
         let used = write(&mut FlushTuner::new(false), 50_000, disk(3_000, 100));
         let slow = used.iter().filter(|method| **method == Dsync);
-        assert_eq!(slow.count(), BLOCK_GROUPS);
+        assert_eq!(slow.count(), CONSECUTIVE_GROUPS);
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
     fn a_later_trial_follows_a_change_of_the_disk() {
         let mut tuner = FlushTuner::new(false);
         assert_eq!(write(&mut tuner, 2_000, disk(50, 900)).last(), Some(&Dsync));
-        let used = write(&mut tuner, TRIAL_EVERY, disk(900, 50));
+        let used = write(&mut tuner, GROUPS_BETWEEN_TRIALS, disk(900, 50));
         assert_eq!(used.last(), Some(&Thread));
     }
 }

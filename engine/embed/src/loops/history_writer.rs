@@ -19,7 +19,7 @@ pub(crate) struct HistoryWriter {
     writes: SyncSender<HistoryWrite>,
     results: Arc<Mailbox<io::Result<()>>>,
     /// A channel that disconnects when the thread exits.
-    ended: std::sync::mpsc::Receiver<()>,
+    thread_exit: std::sync::mpsc::Receiver<()>,
 }
 
 impl HistoryWriter {
@@ -28,7 +28,7 @@ impl HistoryWriter {
         let (writes, waiting) = sync_channel(WRITES_MAX);
         let results = Mailbox::new(WRITES_MAX, waker);
         let to_loop = Arc::clone(&results);
-        let (alive, ended) = sync_channel(0);
+        let (alive, thread_exit) = sync_channel(0);
         let run = move || {
             let _alive = alive;
             for write in waiting {
@@ -40,7 +40,7 @@ impl HistoryWriter {
         Ok(Self {
             writes,
             results,
-            ended,
+            thread_exit,
         })
     }
 
@@ -64,6 +64,6 @@ impl HistoryWriter {
             });
         }
         drop(self.writes);
-        let _ = self.ended.recv();
+        let _ = self.thread_exit.recv();
     }
 }

@@ -30,7 +30,7 @@ use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring};
 use quorate_storage::disk_io::{DiskOps, FlushMethod, GroupExecutor};
 use quorate_storage::{
-    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats, Zeros,
+    FileDisk, GroupTimes, Io, JobDone, LogEvent, LogWriter, StorageError, WriterStats, ZeroFill,
 };
 pub use quorate_storage::{LogCommand, LogDone, LogReport};
 use rustix::process::{Resource, getrlimit};
@@ -46,16 +46,16 @@ pub struct LogDriver {
     syncs: Arc<Histogram>,
     /// Timings of a flushed write group whose report is delayed until its segment's file name is
     /// durable.
-    unnamed: Option<GroupTimes>,
+    awaiting_segment_rename: Option<GroupTimes>,
     /// The time of the next retry after the disk was full.
-    again_at: Option<Instant>,
+    retry_at: Option<Instant>,
     /// The time at which to next checkpoint the log end offset.
-    note_at: Option<Instant>,
+    end_checkpoint_at: Option<Instant>,
     notes_end: bool,
     delays: Delays,
-    zeros: ZerosChoice,
+    zero_fill: ZerosChoice,
     /// The time at which to reconsider paused or skipped zero-filling.
-    zeros_at: Option<Instant>,
+    zero_fill_review_at: Option<Instant>,
     /// The value of [`Ring::rerouted`] after the last write group.
     rerouted: u64,
     limit_warnings: Throttle,
@@ -64,7 +64,7 @@ pub struct LogDriver {
 /// Interval between checkpoints of the log end offset. After a crash, the checkpoint reveals a last
 /// segment that was replaced by an older copy, unless only appends since the checkpoint are
 /// missing.
-const NOTE_PAUSE_MS: u64 = 1000;
+const END_CHECKPOINT_INTERVAL_MS: u64 = 1000;
 
 impl LogDriver {
     /// Creates a driver for `writer` that uses `ring` for write groups and `background` for
@@ -88,13 +88,13 @@ impl LogDriver {
             background,
             metrics,
             syncs: Arc::default(),
-            unnamed: None,
-            again_at: None,
-            note_at: None,
+            awaiting_segment_rename: None,
+            retry_at: None,
+            end_checkpoint_at: None,
             notes_end: true,
             delays: Delays::default(),
-            zeros: ZerosChoice::default(),
-            zeros_at: None,
+            zero_fill: ZerosChoice::default(),
+            zero_fill_review_at: None,
             rerouted: 0,
             limit_warnings: Throttle::new(1, 600_000),
         }
@@ -102,12 +102,12 @@ impl LogDriver {
 
     /// Sets the histogram that records each write group's latency, from first write to completed
     /// flush.
-    pub(crate) fn timed_in(self, syncs: Arc<Histogram>) -> Self {
+    pub(crate) fn with_latency_histogram(self, syncs: Arc<Histogram>) -> Self {
         Self { syncs, ..self }
     }
 
     /// Sets the tuner that chooses the flush method by measuring the write groups.
-    pub(crate) fn tuned(self, tuner: Option<FlushTuner>) -> Self {
+    pub(crate) fn with_flush_tuner(self, tuner: Option<FlushTuner>) -> Self {
         Self { tuner, ..self }
     }
 
@@ -119,7 +119,11 @@ impl LogDriver {
     /// Returns when [`Self::start_io`] must next be called even if no event arrives.
     #[must_use]
     pub fn next_deadline(&self) -> Option<Instant> {
-        Instant::earliest([self.again_at, self.note_at, self.zeros_at])
+        Instant::earliest([
+            self.retry_at,
+            self.end_checkpoint_at,
+            self.zero_fill_review_at,
+        ])
     }
 
     /// Returns whether the next segment has been preallocated.
@@ -142,10 +146,14 @@ impl LogDriver {
     /// Starts the writer's pending I/O. Call this once per iteration, after queuing all commands,
     /// so that they share one write group.
     pub fn start_io(&mut self, ring: &mut Ring, now: Instant) {
-        self.wait_for_room(now);
-        self.note_end(now);
-        if self.zeros_at.unwrap_or(self.zeros.due()) <= now {
-            self.choose_zeros(now);
+        self.retry_while_disk_full(now);
+        self.checkpoint_log_end(now);
+        if self
+            .zero_fill_review_at
+            .unwrap_or(self.zero_fill.next_decision_at())
+            <= now
+        {
+            self.choose_zero_fill(now);
         }
         if self.writer.is_idle() {
             return;
@@ -157,7 +165,7 @@ impl LogDriver {
                     self.executor.start(ring, now, group);
                 }
                 Io::Job(job) => {
-                    self.zeros.on_zeros(job.zero_bytes());
+                    self.zero_fill.on_zero_fill(job.zero_bytes());
                     self.background.run_job(job);
                 }
             }
@@ -170,41 +178,44 @@ impl LogDriver {
     }
 
     #[inline(never)]
-    fn choose_zeros(&mut self, now: Instant) {
-        if self.zeros.due() <= now {
-            self.zeros.decide(now, self.background.zeros_saving_ns());
+    fn choose_zero_fill(&mut self, now: Instant) {
+        if self.zero_fill.next_decision_at() <= now {
+            self.zero_fill
+                .decide(now, self.background.zero_fill_saving_ns());
         }
-        let pause_ms = self.background.budget().pause().as_millis() as u64;
+        let pause_ms = self.background.budget().remaining_pause().as_millis() as u64;
         let (zeros, again_at) = match pause_ms {
-            _ if self.zeros.skips() => (Zeros::Skip, Some(self.zeros.due())),
-            0 => (Zeros::Write, None),
-            _ => (Zeros::Yield, Some(now.plus_ms(pause_ms))),
+            _ if self.zero_fill.skips() => {
+                (ZeroFill::Skip, Some(self.zero_fill.next_decision_at()))
+            }
+            0 => (ZeroFill::Write, None),
+            _ => (ZeroFill::Yield, Some(now.plus_ms(pause_ms))),
         };
-        self.writer.set_zeros(zeros);
-        self.zeros_at = again_at;
+        self.writer.set_zero_fill(zeros);
+        self.zero_fill_review_at = again_at;
     }
 
     /// Retries periodically while the disk is full.
-    fn wait_for_room(&mut self, now: Instant) {
+    fn retry_while_disk_full(&mut self, now: Instant) {
         if !self.writer.waits_for_room() {
-            self.again_at = None;
-        } else if self.again_at.is_some_and(|at| at <= now) {
-            self.again_at = None;
+            self.retry_at = None;
+        } else if self.retry_at.is_some_and(|at| at <= now) {
+            self.retry_at = None;
             self.writer.try_again();
-        } else if self.again_at.is_none() {
-            self.again_at = Some(now.plus_ms(FULL_DISK_RETRY_MS));
+        } else if self.retry_at.is_none() {
+            self.retry_at = Some(now.plus_ms(FULL_DISK_RETRY_MS));
         }
     }
 
     /// Checkpoints the log end offset periodically, if it has changed.
-    fn note_end(&mut self, now: Instant) {
+    fn checkpoint_log_end(&mut self, now: Instant) {
         if !self.notes_end || !self.writer.has_unnoted_end() {
-            self.note_at = None;
-        } else if self.note_at.is_some_and(|at| at <= now) {
-            self.note_at = None;
+            self.end_checkpoint_at = None;
+        } else if self.end_checkpoint_at.is_some_and(|at| at <= now) {
+            self.end_checkpoint_at = None;
             self.writer.note_end();
-        } else if self.note_at.is_none() {
-            self.note_at = Some(now.plus_ms(NOTE_PAUSE_MS));
+        } else if self.end_checkpoint_at.is_none() {
+            self.end_checkpoint_at = Some(now.plus_ms(END_CHECKPOINT_INTERVAL_MS));
         }
     }
 
@@ -234,14 +245,14 @@ impl LogDriver {
         (self.syncs).record(times.flushed.0.saturating_sub(times.started.0));
         let bytes = self.writer.stats().bytes - before.bytes;
         let group = self.delays.on_end(self.background.budget(), times, bytes);
-        self.zeros.on_group(group);
+        self.zero_fill.on_group(group);
         if let Some(tuner) = &mut self.tuner
             && let Some(method) = tuner.on_group(group.time_ns.unsigned_abs())
         {
             self.executor.set_method(ring, method);
         }
         if event.is_none() {
-            self.unnamed = Some(times);
+            self.awaiting_segment_rename = Some(times);
         }
         Ok(event.map(|event| LogDone {
             event,
@@ -259,10 +270,10 @@ impl LogDriver {
     ) -> Result<Option<LogDone>, StorageError> {
         let event = self.writer.on_job_done(done)?;
         // The budget may have changed since the last step.
-        self.zeros_at = Some(Instant(0));
+        self.zero_fill_review_at = Some(Instant(0));
         self.log_disk_space(event);
         let times = match event {
-            Some(LogEvent::Flushed(_)) => self.unnamed.take(),
+            Some(LogEvent::Flushed(_)) => self.awaiting_segment_rename.take(),
             _ => None,
         };
         Ok(event.map(|event| LogDone { event, times }))
@@ -306,11 +317,11 @@ const LONG_COPY_BYTES: usize = 32 * 1024;
 
 /// Minimum `RLIMIT_MEMLOCK` at which write buffers are registered. The rings of all the user's
 /// nodes count against the same limit and take precedence.
-const LOCKED_BYTES_ENOUGH: u64 = 64 << 20;
+const MEMLOCK_BYTES_MIN: u64 = 64 << 20;
 
 fn register_buffers(writer: &mut LogWriter<FileDisk>, ring: &mut Ring) {
     let limit = getrlimit(Resource::Memlock).current;
-    if let Some(limit) = limit.filter(|limit| *limit < LOCKED_BYTES_ENOUGH) {
+    if let Some(limit) = limit.filter(|limit| *limit < MEMLOCK_BYTES_MIN) {
         if ring.engine() == quorate_ring::Engine::Uring {
             tracing::info!(
                 limit,
@@ -352,14 +363,14 @@ const FLUSH: u64 = 3;
 
 impl LogLoop {
     /// Sets the histogram that records write group latency.
-    pub(crate) fn timed_in(mut self, syncs: Arc<Histogram>) -> Self {
+    pub(crate) fn with_latency_histogram(mut self, syncs: Arc<Histogram>) -> Self {
         self.driver.syncs = syncs;
         self
     }
 
     /// Sets the tuner that chooses the flush method by measuring the write groups.
-    pub(crate) fn tuned(self, tuner: Option<FlushTuner>) -> Self {
-        let driver = self.driver.tuned(tuner);
+    pub(crate) fn with_flush_tuner(self, tuner: Option<FlushTuner>) -> Self {
+        let driver = self.driver.with_flush_tuner(tuner);
         Self { driver, ..self }
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 pub struct Mailbox<T> {
     queue: ArrayQueue<T>,
     /// Drained messages whose allocations the sender can reuse.
-    spare: ArrayQueue<T>,
+    recycled: ArrayQueue<T>,
     waker: Waker,
 }
 
@@ -18,7 +18,7 @@ impl<T> Mailbox<T> {
     pub fn new(capacity: usize, waker: Waker) -> Arc<Self> {
         Arc::new(Self {
             queue: ArrayQueue::new(capacity),
-            spare: ArrayQueue::new(4),
+            recycled: ArrayQueue::new(4),
             waker,
         })
     }
@@ -39,13 +39,13 @@ impl<T> Mailbox<T> {
     where
         T: Default,
     {
-        let message = std::mem::replace(place, self.spare.pop().unwrap_or_default());
+        let message = std::mem::replace(place, self.recycled.pop().unwrap_or_default());
         self.send(message).map_err(|unsent| *place = unsent).is_ok()
     }
 
     /// Gives an emptied message back, so that [`Self::send_from`] allocates nothing.
     pub(crate) fn recycle(&self, empty: T) {
-        let _ = self.spare.push(empty);
+        let _ = self.recycled.push(empty);
     }
 
     /// Wakes the receiver without sending a message.

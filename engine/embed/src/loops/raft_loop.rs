@@ -145,11 +145,11 @@ pub struct RaftLoop {
     controllers: ConnectionSet,
     clients: Option<ConnectionSet>,
     /// The memory budget for responses that clients have not read yet.
-    unread: Arc<AnswerBudget>,
-    lanes: Vec<ClientLane>,
+    response_budget: Arc<AnswerBudget>,
+    client_mailboxes: Vec<ClientLane>,
     lane_responses: Vec<Vec<Answer>>,
     /// A round-robin counter that selects the client loop to serve first.
-    lanes_served: usize,
+    next_client_loop: usize,
     /// Whether the last iteration hit its limit on client requests, so that more may be waiting.
     has_more_requests: bool,
     peers: Peers,
@@ -165,17 +165,17 @@ pub struct RaftLoop {
     /// Whether the last change of role made this node the leader.
     was_leader: bool,
     open_cluster: OpenCluster,
-    founding: Option<founding::Reports>,
+    bootstrap_diagnostics: Option<founding::LoggedDiagnostics>,
     history_writer: Option<HistoryWriter>,
     lockout: Option<lockout::Lockout>,
     failure: Option<LoopError>,
     state: Option<Box<state::State>>,
     /// The reason for stopping, if the state machine has failed or the log requires one that is
     /// missing.
-    refusal: Option<String>,
+    stop_reason: Option<String>,
     completions: Vec<Completion>,
     /// Whether the latest completions require running the member, and not just the log writer.
-    has_news: bool,
+    must_run_member: bool,
 }
 
 impl RaftLoop {
@@ -194,10 +194,10 @@ impl RaftLoop {
             raft_service: parts.raft_service,
             controllers: parts.controllers,
             clients: parts.clients,
-            unread: parts.answers,
+            response_budget: parts.answers,
             lane_responses: parts.lanes.iter().map(|_| Vec::new()).collect(),
-            lanes: parts.lanes,
-            lanes_served: 0,
+            client_mailboxes: parts.lanes,
+            next_client_loop: 0,
             has_more_requests: false,
             peers: parts.peers,
             peer_events: Vec::new(),
@@ -211,14 +211,14 @@ impl RaftLoop {
             refusals: ClusterRefusals::default(),
             was_leader: false,
             open_cluster: parts.open_cluster,
-            founding: None,
+            bootstrap_diagnostics: None,
             history_writer,
             lockout: guard.map(lockout::Lockout::new),
             failure: None,
             state: None,
-            refusal: None,
+            stop_reason: None,
             completions: Vec::new(),
-            has_news: false,
+            must_run_member: false,
         }
     }
 
@@ -240,7 +240,7 @@ impl RaftLoop {
         let mut now = self.clock.read();
         let (mut last, mut taken) = (LastRequests::default(), WorkBuffers::default());
         while self.member.stage() != Stage::Done {
-            let is_full = self.work(now, &mut last, &mut taken);
+            let is_full = self.process_iteration(now, &mut last, &mut taken);
             let worked = self.clock.instant();
             self.publish(now, worked, is_full);
             now = self.wait_for_events(now, worked)?;
@@ -249,28 +249,33 @@ impl RaftLoop {
         self.close_state();
         match self.failure {
             Some(error) => Err(error.root_cause(self.background.dir_watch())),
-            None => Ok(self.refusal),
+            None => Ok(self.stop_reason),
         }
     }
 
     /// Processes one iteration's input and output. Returns whether it was a full iteration, which
     /// includes housekeeping.
     #[inline(always)]
-    fn work(&mut self, now: Now, last: &mut LastRequests, taken: &mut WorkBuffers) -> bool {
+    fn process_iteration(
+        &mut self,
+        now: Now,
+        last: &mut LastRequests,
+        taken: &mut WorkBuffers,
+    ) -> bool {
         if self.background.has_results() {
             self.take_background_results(now);
         }
         self.take_history_result(now);
         self.take_log_reports(now);
         self.take_peer_events(now);
-        self.forget_gone(now);
-        self.member.service.set_room(self.unread.room());
+        self.drop_closed_requests(now);
+        self.member.service.set_room(self.response_budget.room());
         self.member.begin_turn();
         self.serve_peers(now, &mut last.peers);
         self.sync_access_control(now);
         let now = self.serve_clients(now, &mut last.clients, taken);
         if self.state.is_some() {
-            self.serve_state(now);
+            self.drive_state_machine(now);
         }
         self.tick_connections(now);
         if self.stop.second_signal().is_some() {
@@ -279,10 +284,10 @@ impl RaftLoop {
             self.member.stop(now);
         }
         if self.member.may_hold() {
-            self.carry_out(now, taken);
+            self.execute_work(now, taken);
         }
         let is_full = self.member.end_turn(now);
-        self.carry_out(now, taken);
+        self.execute_work(now, taken);
         if is_full {
             self.finish_full_iteration(now);
         }
@@ -298,7 +303,7 @@ impl RaftLoop {
         self.store_history(now);
         self.report_processes(now);
         self.report_addresses(now);
-        self.report_founding(now);
+        self.report_bootstrap(now);
         self.adopt_cluster();
         self.check_plain_log(now);
         self.check_protection(now);
@@ -308,9 +313,9 @@ impl RaftLoop {
     fn has_more_work(&self) -> bool {
         let clients = self.clients.as_ref();
         self.peers.has_events()
-            || (self.has_more_requests && !self.is_held_back())
+            || (self.has_more_requests && !self.is_backpressured())
             || self.controllers.has_ready()
-            || (!self.is_held_back() && clients.is_some_and(ConnectionSet::has_ready))
+            || (!self.is_backpressured() && clients.is_some_and(ConnectionSet::has_ready))
             || self
                 .lane_responses
                 .iter()
@@ -318,7 +323,7 @@ impl RaftLoop {
     }
 
     /// Returns whether client requests are paused because too many bytes are unflushed.
-    fn is_held_back(&self) -> bool {
+    fn is_backpressured(&self) -> bool {
         self.member.replica.unflushed_bytes() > self.unflushed_bytes_max
     }
 
@@ -412,7 +417,7 @@ impl RaftLoop {
     }
 
     fn on_log_outcome(&mut self, now: Now, outcome: Result<Option<LogDone>, StorageError>) {
-        self.has_news |= !matches!(outcome, Ok(None));
+        self.must_run_member |= !matches!(outcome, Ok(None));
         match outcome {
             Ok(Some(done)) => {
                 self.observer.on_log(&done);
@@ -434,8 +439,8 @@ impl RaftLoop {
         if !self.peers.has_events() {
             return;
         }
-        if self.peers.has_other_news() {
-            self.take_other_news(now);
+        if self.peers.has_peer_updates() {
+            self.handle_peer_updates(now);
         }
         if let Some(round_trip_us) = self.peers.take_round_trip_us() {
             self.member.replica.on_round_trip(round_trip_us);
@@ -493,7 +498,7 @@ impl RaftLoop {
     }
 
     #[inline(never)]
-    fn take_other_news(&mut self, now: Now) {
+    fn handle_peer_updates(&mut self, now: Now) {
         self.member.replica.needs_full_turn();
         // The core must learn a peer's process identity before it sees that peer's responses.
         for (peer, process) in self.peers.take_introductions() {
@@ -508,7 +513,7 @@ impl RaftLoop {
     fn check_cluster(&mut self, now: Now, from: NodeId, response: &Response) {
         self.report_other_cluster(now, from, response);
         let raft = self.member.replica.raft();
-        if let Some(voters) = self.refusals.on_answer(from, response, raft.voters())
+        if let Some(voters) = self.refusals.on_response(from, response, raft.voters())
             && !self.refusals.may_have_old_addresses(raft)
         {
             let cluster_id = self.raft_service.cluster_id().to_owned();

@@ -87,7 +87,7 @@ impl RaftService {
     }
 
     /// Returns whether node `id` is connected to this node, and has shown this history id.
-    pub(crate) fn has_caller(&self, id: NodeId, history: u64) -> bool {
+    pub(crate) fn is_peer_connected(&self, id: NodeId, history: u64) -> bool {
         self.senders.values().any(|sender| {
             let caller = sender.process.as_ref().map(|process| process.replica.id);
             let shown = sender.stamp.map_or(0, |stamp| stamp.history.id);

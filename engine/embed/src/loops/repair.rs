@@ -21,7 +21,7 @@ use bytes::Bytes;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of snapshot bytes to fetch per request.
-const PIECE_BYTES: i32 = 1024 * 1024;
+const CHUNK_BYTES: i32 = 1024 * 1024;
 
 /// A background job that repairs a segment from other voters' copies.
 #[derive(Debug)]
@@ -157,7 +157,7 @@ impl<'a> OtherVoters<'a> {
             current_leader_epoch: ANY_EPOCH,
             id: OffsetAndEpoch::new(end, ANY_EPOCH),
             position: i64::try_from(position).ok()?,
-            max_bytes: PIECE_BYTES,
+            max_bytes: CHUNK_BYTES,
             connection: 0,
         });
         let endpoint = self.endpoints.get(self.current)?.clone();

@@ -22,12 +22,12 @@ impl ControlGroups {
     /// Finds the control groups of this process.
     pub(super) fn of_process() -> Self {
         let membership = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-        Self::below(Path::new("/sys/fs/cgroup"), &membership)
+        Self::with_ancestors(Path::new("/sys/fs/cgroup"), &membership)
     }
 
     /// Lists each group with its ancestors. A container may see its own group at the mount point,
     /// which is the last ancestor.
-    fn below(mounts: &Path, membership: &str) -> Self {
+    fn with_ancestors(mounts: &Path, membership: &str) -> Self {
         let groups = membership
             .lines()
             .filter_map(|line| line.split_once(':')?.1.split_once(':'));
@@ -88,7 +88,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, content).unwrap();
         }
-        let groups = ControlGroups::below(mounts.path(), membership);
+        let groups = ControlGroups::with_ancestors(mounts.path(), membership);
         (
             groups.memory_limit(),
             groups.has_cpu_quota(),

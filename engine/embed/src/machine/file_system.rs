@@ -94,7 +94,7 @@ impl FileSystem {
     /// Rejects an unsuitable file system before `dir` is created, by checking its nearest existing
     /// ancestor.
     pub(crate) fn check_parent(dir: &Path, takes_any: bool) -> Result<(), DataDirError> {
-        let Some(parent) = existing_part(dir) else {
+        let Some(parent) = nearest_existing_ancestor(dir) else {
             return Ok(());
         };
         match FsKind::of_dir(&parent) {
@@ -165,7 +165,7 @@ fn risk_of(kind: FsKind, dir: &Path) -> Option<Risk> {
 }
 
 /// Returns `dir` or its nearest ancestor that exists.
-fn existing_part(dir: &Path) -> Option<PathBuf> {
+fn nearest_existing_ancestor(dir: &Path) -> Option<PathBuf> {
     let dir = std::path::absolute(dir).ok()?;
     dir.ancestors()
         .find(|part| part.exists())

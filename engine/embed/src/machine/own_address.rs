@@ -17,7 +17,7 @@ pub fn warn_of_own_address(config: &ServerConfig) {
     let bound = config.raft_listener().bind.clone();
     let look = move || {
         let is_here = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();
-        if let Some(difference) = difference(&listed, &bound, is_here) {
+        if let Some(difference) = explain_mismatch(&listed, &bound, is_here) {
             tracing::warn!(
                 "controller.quorum.voters lists node {id} at {listed}, but {difference}. The other \
                  voters reach another process there, or none. Correct node.id, \
@@ -48,7 +48,7 @@ pub(crate) fn loopback_name_fault(config: &ServerConfig, bound: &[IpAddr]) -> Op
 
 /// Explains why a node bound to `bound` is unreachable at `listed`, or returns `None` if no
 /// mismatch is found.
-fn difference(
+fn explain_mismatch(
     listed: &Endpoint,
     bound: &Endpoint,
     is_here: impl Fn(IpAddr) -> bool,
@@ -88,8 +88,9 @@ mod tests {
     #[test]
     fn listener_elsewhere_is_named_and_the_right_one_is_not() {
         let listed = endpoint("127.0.0.1", 9093);
-        let difference_to =
-            |host, port, is_here: bool| difference(&listed, &endpoint(host, port), |_| is_here);
+        let difference_to = |host, port, is_here: bool| {
+            explain_mismatch(&listed, &endpoint(host, port), |_| is_here)
+        };
         for host in ["127.0.0.1", "0.0.0.0", "::", ""] {
             assert_eq!(difference_to(host, 9093, true), None, "{host}");
         }

@@ -107,7 +107,7 @@ pub(super) fn create(dir: &Path) -> Result<(), FormatError> {
 
 /// Writes the configuration that offline commands need, since the node may have no configuration
 /// file.
-pub(super) fn describe(config: &ServerConfig) {
+pub(super) fn write_offline_config(config: &ServerConfig) {
     let own = config.raft_listener();
     let voters = config
         .voters

@@ -36,10 +36,10 @@ const SCRATCH_NAME: &str = "flush-probe.tmp";
 pub const MEASURED: Duration = Duration::from_millis(750);
 
 /// Number of write groups that each method writes per round.
-const BLOCK_GROUPS: usize = 8;
+const GROUPS_PER_ROUND: usize = 8;
 
 /// Latency ratio below which another method replaces the default. Smaller gains are noise.
-const BETTER_BY: f64 = 0.9;
+const LATENCY_RATIO_MAX: f64 = 0.9;
 
 /// Segment size for the probe, large enough that the log never rolls.
 const SEGMENT_BYTES: u64 = 4 * 1024 * 1024;
@@ -108,7 +108,7 @@ impl ProbeError {
     }
 }
 
-fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ProbeError {
+fn io_error(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> ProbeError {
     let path = path.to_path_buf();
     move |source| ProbeError::Io { what, path, source }
 }
@@ -160,10 +160,10 @@ pub fn read(dir: &Path) -> Result<Option<Choice>, ProbeError> {
     let text = match fs::read(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed("read", &path)(error)),
+        Err(error) => return Err(io_error("read", &path)(error)),
     };
     let choice = serde_json::from_slice(&text).map_err(io::Error::from);
-    choice.map(Some).map_err(failed("read", &path))
+    choice.map(Some).map_err(io_error("read", &path))
 }
 
 /// Stores the probe result durably in `dir`.
@@ -173,7 +173,7 @@ pub fn read(dir: &Path) -> Result<Option<Choice>, ProbeError> {
 pub fn write(dir: &Path, choice: &Choice) -> Result<(), ProbeError> {
     let mut text = serde_json::to_string_pretty(choice).expect("plain values");
     text.push('\n');
-    write_durably(dir, FILE_NAME, text.as_bytes()).map_err(failed("write", &dir.join(FILE_NAME)))
+    write_durably(dir, FILE_NAME, text.as_bytes()).map_err(io_error("write", &dir.join(FILE_NAME)))
 }
 
 /// Returns the `major:minor` number of the device that holds `dir`.
@@ -181,7 +181,7 @@ pub fn write(dir: &Path, choice: &Choice) -> Result<(), ProbeError> {
 /// # Errors
 /// Returns any file system error.
 pub fn device_of(dir: &Path) -> Result<String, ProbeError> {
-    device_number(dir).map_err(failed("read the device of", dir))
+    device_number(dir).map_err(io_error("read the device of", dir))
 }
 
 /// Benchmarks all flush methods in `dir` and picks one. The idle and busy phases each last for
@@ -196,7 +196,7 @@ pub fn probe(dir: &Path, engine: Engine, measured: Duration) -> Result<Choice, P
         dir: dir.to_path_buf(),
         source,
     })?;
-    let rows: Vec<Row> = tried.iter().map(Tried::row).collect();
+    let rows: Vec<Row> = tried.iter().map(MethodTrial::row).collect();
     Ok(Choice {
         method: best(&rows).to_string(),
         device,
@@ -214,7 +214,7 @@ fn best(rows: &[Row]) -> FlushMethod {
     };
     let usual = FlushMethod::default();
     // Both factors of the product must be better, on average.
-    let to_beat = score_of(usual) * BETTER_BY * BETTER_BY;
+    let to_beat = score_of(usual) * LATENCY_RATIO_MAX * LATENCY_RATIO_MAX;
     let others = FlushMethod::DISTINCT
         .into_iter()
         .filter(|method| *method != usual);
@@ -231,28 +231,32 @@ fn scratch_in(dir: &Path) -> Result<tempfile::TempDir, ProbeError> {
     if let Err(error) = fs::remove_dir_all(&path)
         && error.kind() != io::ErrorKind::NotFound
     {
-        return Err(failed("remove", &path)(error));
+        return Err(io_error("remove", &path)(error));
     }
     let made = tempfile::Builder::new()
         .prefix(SCRATCH_NAME)
         .rand_bytes(0)
         .tempdir_in(dir);
-    made.map_err(failed("create", &path))
+    made.map_err(io_error("create", &path))
 }
 
-fn measure(dir: &Path, engine: Engine, measured: Duration) -> Result<Vec<Tried>, LoneLogError> {
+fn measure(
+    dir: &Path,
+    engine: Engine,
+    measured: Duration,
+) -> Result<Vec<MethodTrial>, LoneLogError> {
     let mut tried = Vec::new();
     for method in FlushMethod::DISTINCT {
-        tried.push(Tried::open(engine, method, dir.join(method.name()))?);
+        tried.push(MethodTrial::open(engine, method, dir.join(method.name()))?);
     }
     run(&mut tried, measured, |tried| &mut tried.idle)?;
-    let _busy = Busy::start();
+    let _busy = CpuLoadGuard::start();
     run(&mut tried, measured, |tried| &mut tried.busy)?;
     Ok(tried)
 }
 
 /// The log and latency samples of one flush method.
-struct Tried {
+struct MethodTrial {
     method: FlushMethod,
     log: LoneLog,
     /// Latency of each write group in the idle phase, in nanoseconds.
@@ -260,7 +264,7 @@ struct Tried {
     busy: Vec<u64>,
 }
 
-impl Tried {
+impl MethodTrial {
     fn open(engine: Engine, method: FlushMethod, dir: PathBuf) -> Result<Self, LoneLogError> {
         let config = LogConfig {
             dir,
@@ -306,15 +310,15 @@ fn quantile_us(nanos: &[u64], fraction: f64) -> f64 {
 /// Measures the methods round-robin for the duration `measured`.
 #[allow(clippy::disallowed_methods)] // measures
 fn run(
-    tried: &mut [Tried],
+    tried: &mut [MethodTrial],
     measured: Duration,
-    times: impl Fn(&mut Tried) -> &mut Vec<u64>,
+    times: impl Fn(&mut MethodTrial) -> &mut Vec<u64>,
 ) -> Result<(), LoneLogError> {
     let batch = record();
     let start = Instant::now();
     while start.elapsed() < measured {
         for one in &mut *tried {
-            for _ in 0..BLOCK_GROUPS {
+            for _ in 0..GROUPS_PER_ROUND {
                 let begin = Instant::now();
                 one.log.append(batch.clone());
                 one.log.flush()?;
@@ -333,11 +337,11 @@ fn record() -> Vec<u8> {
 }
 
 /// A guard that keeps a spinning thread on every CPU until dropped.
-struct Busy {
+struct CpuLoadGuard {
     stop: Arc<AtomicBool>,
 }
 
-impl Busy {
+impl CpuLoadGuard {
     fn start() -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let cpus = thread::available_parallelism().map_or(1, usize::from);
@@ -355,7 +359,7 @@ impl Busy {
     }
 }
 
-impl Drop for Busy {
+impl Drop for CpuLoadGuard {
     fn drop(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
     }

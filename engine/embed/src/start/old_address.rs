@@ -15,7 +15,7 @@
 //! A sole voter that knows no other node asks nothing, because its clone is a quorum of its own.
 
 use super::error::ServerError;
-use super::opened::Opened;
+use super::opened::LoadedState;
 use crate::clone_marker;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_config::meta_properties::write_durably;
@@ -42,7 +42,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) fn refuse_clone(
     config: &ServerConfig,
     directory_id: DirectoryId,
-    opened: &Opened,
+    opened: &LoadedState,
     security: &ClientSecurity,
 ) -> Result<Option<String>, ServerError> {
     let failed = ServerError::os("check whether this node has moved");
@@ -60,7 +60,7 @@ pub(super) fn refuse_clone(
             return Ok(Some(clone_marker::write(&dir, &evidence)));
         }
     }
-    for address in &old.own {
+    for address in &old.own_addresses {
         tracing::info!("this node no longer responds at {address}, so it has moved");
     }
     let current = &config.raft_listener().advertised;
@@ -88,14 +88,14 @@ fn read_address(path: &Path) -> io::Result<Option<Endpoint>> {
 /// The addresses at which a node at a new address looks for its original.
 #[derive(Default)]
 struct OldAddresses {
-    own: Vec<Endpoint>,
+    own_addresses: Vec<Endpoint>,
     other_voters: Vec<Endpoint>,
 }
 
 fn old_addresses(
     config: &ServerConfig,
     own: ReplicaKey,
-    opened: &Opened,
+    opened: &LoadedState,
     recorded: Option<&Endpoint>,
 ) -> OldAddresses {
     let listener = config.raft_listener();
@@ -119,7 +119,7 @@ fn old_addresses(
         .iter()
         .filter(|voter| voter.key.id != own.id && voter.endpoint.is_known());
     OldAddresses {
-        own: addresses,
+        own_addresses: addresses,
         other_voters: others.map(|voter| voter.endpoint.clone()).collect(),
     }
 }
@@ -131,8 +131,8 @@ fn find_processes(
     security: &ClientSecurity,
 ) -> io::Result<impl Iterator<Item = (Endpoint, Introduction)>> {
     let (sender, responses) = channel();
-    for endpoint in old.own.iter().chain(&old.other_voters) {
-        let is_own = old.own.contains(endpoint);
+    for endpoint in old.own_addresses.iter().chain(&old.other_voters) {
+        let is_own = old.own_addresses.contains(endpoint);
         let mut address = endpoint.clone();
         let security = security.clone();
         let sender = sender.clone();

@@ -10,18 +10,18 @@ use quorate_storage::{
 use std::path::Path;
 
 /// The persistent state loaded at startup.
-pub(super) struct Opened {
+pub(super) struct LoadedState {
     pub(super) log: OpenedLog<FileDisk>,
     pub(super) election: ElectionState,
     /// The process recorded for each voter id.
-    pub(super) holders: Vec<Holder>,
+    pub(super) voter_processes: Vec<Holder>,
     pub(super) history: StoredHistory,
     pub(super) log_version: u8,
     /// An id that distinguishes this log from earlier logs in the same directory.
     pub(super) disk_id: u32,
 }
 
-impl Opened {
+impl LoadedState {
     /// Opens the log and state files of node `id`. `own` is its directory id, and `voters` are the
     /// configured voters.
     pub(super) fn read(
@@ -48,7 +48,7 @@ impl Opened {
         });
         Ok(Self {
             // A log that comes from Kafka gets a new disk id, and so may those of the others.
-            holders: if log.report.is_foreign {
+            voter_processes: if log.report.is_foreign {
                 Vec::new()
             } else {
                 holders

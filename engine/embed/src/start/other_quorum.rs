@@ -43,7 +43,7 @@ pub(super) fn refuse_other_quorum(
         }
         voters.insert(id);
     }
-    if voters.is_empty() || 2 * voters.len() < listed.len() || is_in_its_place(config) {
+    if voters.is_empty() || 2 * voters.len() < listed.len() || is_at_logged_address(config) {
         return Ok(());
     }
     let cluster_id = cluster_id.to_owned();
@@ -88,7 +88,7 @@ fn cluster_ids(
 
 /// Returns whether the log lists this node at its current address. A single-voter log does not
 /// count if voters are configured, because it may be left over from a trial.
-fn is_in_its_place(config: &ServerConfig) -> bool {
+fn is_at_logged_address(config: &ServerConfig) -> bool {
     let listener = config.raft_listener();
     let sets = voters_of_damaged_log(&FileDisk, &config.topic_dir());
     let newest = sets.iter().max_by_key(|set| set.offset);

@@ -34,7 +34,7 @@ const SPIN: Duration = Duration::from_micros(30);
 const RING_ENTRIES: u32 = 4096;
 
 /// The result of opening a ring on another thread: its waker, or the error.
-pub(super) type MadeRing = Result<Waker, RingError>;
+pub(super) type RingOpenResult = Result<Waker, RingError>;
 
 /// The thread layout, I/O engine and wait strategy of a node's loops.
 #[derive(Clone, Debug)]
@@ -148,11 +148,15 @@ impl Placement {
 
     /// Opens a client loop's ring on the calling thread, and sends the waker to the thread that
     /// waits for it.
-    pub(super) fn open_client_ring(&self, made: &SyncSender<MadeRing>) -> Option<Ring> {
+    pub(super) fn open_client_ring(&self, made: &SyncSender<RingOpenResult>) -> Option<Ring> {
         self.open_and_report(&self.ring(RING_ENTRIES), made)
     }
 
-    fn open_and_report(&self, config: &RingConfig, made: &SyncSender<MadeRing>) -> Option<Ring> {
+    fn open_and_report(
+        &self,
+        config: &RingConfig,
+        made: &SyncSender<RingOpenResult>,
+    ) -> Option<Ring> {
         match self.open(config) {
             Ok(ring) => {
                 let waker = ring.waker();
@@ -244,7 +248,9 @@ impl Placement {
             };
             let (method, background) = (self.flush_method, background.clone());
             let driver = LogDriver::new(writer, ring, ops, method, background, metrics);
-            return Ok(Log::Fused(Box::new(driver.timed_in(syncs).tuned(tuner))));
+            return Ok(Log::Fused(Box::new(
+                driver.with_latency_histogram(syncs).with_flush_tuner(tuner),
+            )));
         }
         let reports = Mailbox::new(REPORTS_MAX, ring.waker());
         let (made, waker) = sync_channel(1);
@@ -275,8 +281,8 @@ impl Placement {
                 to_raft,
                 wait,
             )
-            .timed_in(syncs)
-            .tuned(tuner)
+            .with_latency_histogram(syncs)
+            .with_flush_tuner(tuner)
             .run();
         })?;
         let waker = waker.recv().map_err(|_| ServerError::Panicked("log"))??;

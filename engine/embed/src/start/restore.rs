@@ -37,9 +37,9 @@ use std::path::Path;
 const MARKER: &str = "quorate-restoring";
 /// The log is being written or removed, so a crash may have left only a part of it. Further
 /// lines identify the files to remove, so that a log which the operator moves back is kept.
-const UNFINISHED: &str = "unfinished";
+const UNFINISHED_MARKER: &str = "unfinished";
 /// The running node has met a voter with a log.
-const ABANDONED: &str = "abandoned";
+const ABANDONED_MARKER: &str = "abandoned";
 
 /// Restores `backup` if the directory has no data and no reachable voter has a log. Also cleans up
 /// after an interrupted or abandoned restore, so each start must call this.
@@ -80,8 +80,9 @@ pub fn prepare(config: &ServerConfig, backup: Option<&Path>) -> Result<(), Serve
         }
         return Ok(remove_file(dir, MARKER).map_err(cannot_write)?);
     }
-    let is_complete = meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED));
-    let joins = marker == Some(ABANDONED) || has_living_quorum(config)?;
+    let is_complete =
+        meta.is_some() && marker.is_some_and(|state| !state.starts_with(UNFINISHED_MARKER));
+    let joins = marker == Some(ABANDONED_MARKER) || has_living_quorum(config)?;
     let Some(backup) = backup.filter(|_| !joins) else {
         if marker.is_some() && (joins || !is_complete) {
             discard(config).map_err(cannot_write)?;
@@ -118,7 +119,7 @@ pub fn is_tentative(dir: &Path) -> bool {
 /// # Errors
 /// Fails if the marker cannot be written.
 pub fn abandon(dir: &Path) -> io::Result<()> {
-    write_durably(dir, MARKER, ABANDONED.as_bytes())
+    write_durably(dir, MARKER, ABANDONED_MARKER.as_bytes())
 }
 
 /// Returns whether the directory may hold more than an empty log or a tentative restore. Unreadable
@@ -153,7 +154,7 @@ fn has_met_quorum(config: &ServerConfig) -> bool {
 /// Returns whether an interrupted restore or removal has left the file `name` in `log`.
 fn is_leftover(log: &Path, name: &str, marker: &str) -> bool {
     let is_listed = |identity: String| marker.lines().any(|line| line == identity);
-    marker.starts_with(UNFINISHED)
+    marker.starts_with(UNFINISHED_MARKER)
         && (is_written_by_restore(name) || file_identity(log, name).is_ok_and(is_listed))
 }
 
@@ -207,7 +208,7 @@ fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
 fn discard(config: &ServerConfig) -> io::Result<()> {
     let (dir, log) = (&config.log_dir, config.topic_dir());
     let names = log_file_names(config).map_err(io::Error::other)?;
-    let mut lines = vec![UNFINISHED.to_owned()];
+    let mut lines = vec![UNFINISHED_MARKER.to_owned()];
     for name in &names {
         lines.push(file_identity(&log, name)?);
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Loads and validates the node's certificates, users and ACL rules.
-pub(super) fn open_guard(
+pub(super) fn load_security(
     config: &ServerConfig,
     problems: &Problems,
 ) -> Result<Arc<Guard>, ServerError> {

@@ -15,12 +15,12 @@ use crate::loops::raft_loop::state::State;
 use crate::machine::file_system::FileSystem;
 use crate::own_problem::OwnProblem;
 use crate::start::old_address::refuse_clone;
-use crate::start::opened::{Opened, store_history};
+use crate::start::opened::{LoadedState, store_history};
 use crate::start::other_quorum::refuse_other_quorum;
 use crate::start::placement::{Placement, spawn};
 use crate::start::ports::{Ports, listen_for_admin};
 use crate::start::repair::open_and_repair;
-use crate::start::security::{open_guard, security_error, start_reloader};
+use crate::start::security::{load_security, security_error, start_reloader};
 use crate::start::warnings::{warn_of_other_name, warn_of_setup};
 use crate::start::{directory, next_start, restore};
 use crate::thread_group;
@@ -124,7 +124,7 @@ pub(crate) fn run_with(
     let takes_any = purpose == Purpose::Trial || config.takes_any_file_system();
     let file_system = FileSystem::check(&config, takes_any)?;
     let mut shared = Shared::default();
-    let guard = open_guard(&config, &shared.problems)?;
+    let guard = load_security(&config, &shared.problems)?;
     guard.set_tentative_users(config.security.is_secured() && is_restoring(&config, purpose));
     shared.guard = Some(Arc::clone(&guard));
     let flush_method = flush_probe::fixed_method(&config);
@@ -171,7 +171,7 @@ pub(crate) fn run_with(
         file_system,
         metrics: Arc::new(Metrics::new(config.client_loops)),
         traffic: Arc::default(),
-        syncs: Arc::default(),
+        sync_latency: Arc::default(),
         shared,
         guard,
         clock: Clock::new(),
@@ -250,7 +250,7 @@ struct Node {
     metrics: Arc<Metrics>,
     traffic: Arc<Traffic>,
     /// Histogram of write group latency, from first write to completed flush.
-    syncs: Arc<quorate_observe::metrics::Histogram>,
+    sync_latency: Arc<quorate_observe::metrics::Histogram>,
     shared: Shared,
     guard: Arc<Guard>,
     clock: Clock,
@@ -292,7 +292,7 @@ impl Node {
         let cluster_id = self.meta.known_cluster_id();
         quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
             .map_err(RecoveryError::from)?;
-        let open = || Opened::read(log_config(config), config.node_id, own, &voters);
+        let open = || LoadedState::read(log_config(config), config.node_id, own, &voters);
         let opened = open_and_repair(config, &self.identity(), &self.guard.peers(), open)?;
         let spec = self.state.as_ref().map(|end| &end.link.spec);
         if let Err(reason) = Spec::check(spec, &opened.log.producers) {
@@ -304,7 +304,7 @@ impl Node {
             .map_err(security_error(config))?;
         watch_limits(config, self.indexed_keys_max(derived.conditions));
         if self.formats_itself() {
-            directory::describe(config);
+            directory::write_offline_config(config);
         }
         if let Some(refusal) = refuse_clone(config, own, &opened, &self.guard.peers())? {
             return Ok(Some(refusal));
@@ -344,12 +344,12 @@ impl Node {
             name: self.file_system.name.clone(),
             risk: self.file_system.risk,
         };
-        let (traffic, syncs) = (Arc::clone(&self.traffic), Arc::clone(&self.syncs));
+        let (traffic, syncs) = (Arc::clone(&self.traffic), Arc::clone(&self.sync_latency));
         Pages::new(admin, traffic, syncs, file_system, log_queue)
     }
 
     /// Loads the producer state of the newest snapshot, if there is one.
-    fn whole_snapshot(
+    fn load_snapshot_state(
         &self,
         newest: Option<SnapshotInfo>,
     ) -> Result<Option<WholeSnapshot>, ServerError> {
@@ -392,7 +392,7 @@ impl Node {
 
     /// Builds the identity that this process announces to peers. `voters` are the configured
     /// voters, or empty if the log overrides them.
-    fn introduction(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
+    fn own_identity(&self, voters: Vec<NodeId>, disk: u32) -> io::Result<Introduction> {
         Ok(Introduction {
             replica: ReplicaKey::new(self.config.node_id, DirectoryId(self.meta.directory_id)),
             start: start_id(disk, random_u64()?),
@@ -419,7 +419,7 @@ impl Node {
     /// because a ring cannot move between threads.
     fn run_raft_loop(
         mut self,
-        opened: Opened,
+        opened: LoadedState,
         stop: StopRequest,
         waker: &OnceLock<Waker>,
         respondent: inquiry::Respondent,
@@ -455,7 +455,7 @@ impl Node {
             end_offset: opened.log.log_end,
             epochs: opened.log.epochs,
         };
-        let snapshot = self.whole_snapshot(opened.log.snapshot)?;
+        let snapshot = self.load_snapshot_state(opened.log.snapshot)?;
         let config = self.raft_config(now.instant.0 ^ now.wall_ms.unsigned_abs());
         let voters = self.logged_voters(&opened.log.voters)?;
         if voters.is_empty() && self.config.knows_only_itself() {
@@ -466,7 +466,7 @@ impl Node {
             true => self.voter_ids(),
             false => Vec::new(),
         };
-        let introduction = self.introduction(configured, opened.disk_id);
+        let introduction = self.own_identity(configured, opened.disk_id);
         let introduction = introduction.map_err(random_failed)?;
         let first = quorate_storage::read_first_batch(&FileDisk, &opened.log.index);
         let random = random_u64().map_err(random_failed)?;
@@ -476,9 +476,9 @@ impl Node {
             voters,
             history: Some((opened.history, opened.log_version, random)),
             first_batch: first.map(|first| (first.epoch, first.crc)),
-            process: Some((introduction.clone(), opened.holders)),
+            process: Some((introduction.clone(), opened.voter_processes)),
             may_lead: !self.guard.is_locked(),
-            founding: self.founding(),
+            founding: self.bootstrap_rule(),
             name: self.config.quorum_name().map(quorate_raft::hash_of_name),
             has_new_addresses: self.config.has_new_addresses()
                 || (self.state.as_ref()).is_some_and(|end| end.has_new_addresses),
@@ -506,7 +506,10 @@ impl Node {
 
         let identity = Arc::new(self.identity());
         let directory = Directory::new(self.config.node_id, self.client_endpoint());
-        let (log_metrics, syncs) = (Arc::clone(&self.metrics.log), Arc::clone(&self.syncs));
+        let (log_metrics, syncs) = (
+            Arc::clone(&self.metrics.log),
+            Arc::clone(&self.sync_latency),
+        );
         let writer = opened.log.writer;
         let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics, syncs)?;
         let options = self.service_options();

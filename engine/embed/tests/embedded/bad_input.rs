@@ -11,9 +11,9 @@ fn assert_refused(config: Config, state: impl StateMachine, words: &str) {
     assert!(cause.contains(words), "{cause}");
 }
 
-struct Other;
+struct OtherMachine;
 
-impl StateMachine for Other {
+impl StateMachine for OtherMachine {
     const NAME: &'static str = "other";
     type Output = ();
     fn apply(&mut self, _: &Committed<'_>) -> io::Result<()> {
@@ -30,7 +30,7 @@ fn a_directory_refuses_another_state_and_an_older_version() {
     let newer =
         || Node::start(quorum.config(0).format_if_empty(), Counter::<2>::default()).unwrap();
     assert_eq!(commit(&newer(), "+1").output, 1);
-    assert_refused(quorum.config(0), Other, "counter");
+    assert_refused(quorum.config(0), OtherMachine, "counter");
     assert_refused(quorum.config(0), counter(None), "version 2");
     assert_eq!(commit(&newer(), "+1").output, 2);
 }

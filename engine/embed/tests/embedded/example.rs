@@ -29,12 +29,12 @@ impl Example {
     }
 
     /// Sends a line without waiting for its response.
-    pub fn tell(&mut self, line: &str) {
+    pub fn send_line(&mut self, line: &str) {
         writeln!(self.0.stdin.as_ref().unwrap(), "{line}").unwrap();
     }
 
     pub fn ask(&mut self, line: &str) -> String {
-        self.tell(line);
+        self.send_line(line);
         BufReader::new(self.0.stdout.as_mut().unwrap())
             .lines()
             .next()

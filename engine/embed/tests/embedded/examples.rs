@@ -66,7 +66,7 @@ fn the_stored_counters_survive_kills_and_restore_nothing_that_their_files_have()
 
     for killed in [0..1, 1..2, 2..3, 0..3] {
         let (first, [before]) = (killed.start, nodes[0].numbers("get b"));
-        nodes[first].tell("add b 20000");
+        nodes[first].send_line("add b 20000");
         wait_for("some of them", || {
             (nodes[(first + 1) % 3].numbers("get b") > [before]).then_some(())
         });

@@ -12,7 +12,7 @@ fn within(ms: u64) -> Proposal<'static> {
     }
 }
 
-fn cut() -> Way {
+fn severed_link() -> Way {
     Way {
         is_cut: true,
         ..Way::default()
@@ -32,7 +32,7 @@ fn a_proposal_applies_once_if_the_leader_is_lost_after_its_commit() {
     let quorum = quorum.detection(FailureDetection::Default);
     let nodes = quorum.start_all();
     let [old, proposer, other] = roles(&nodes);
-    network.set_way(old as i32, proposer as i32, cut());
+    network.set_way(old as i32, proposer as i32, severed_link());
     let open = nodes[proposer].propose(with_long_timeout("+1"));
     wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(old as i32, 0..3);
@@ -84,7 +84,7 @@ fn a_proposal_that_a_loaded_snapshot_covers_is_unknown() {
     let (quorum, network) = Quorum::relayed(3);
     let nodes = quorum.start_all();
     let [first, proposer, other] = roles(&nodes);
-    network.set_way(first as i32, proposer as i32, cut());
+    network.set_way(first as i32, proposer as i32, severed_link());
     let open = nodes[proposer].propose(with_long_timeout("+1"));
     wait_for("the commit", || (count(&nodes[other]) == 1).then_some(()));
     network.cut_off(proposer as i32, 0..3);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 const DEPTH_MAX: usize = 32;
 /// The maximum total number of compares and operations in a Txn, including nested Txns.
-pub const PARTS_MAX: usize = 32 * 1024;
+pub const TXN_ITEMS_MAX: usize = 32 * 1024;
 
 messages! {
     /// The nesting structure of a Txn, without keys or values. It is decoded first to count the
@@ -20,7 +20,7 @@ messages! {
 
 /// Rejects a protobuf-encoded Txn that has too many compares and operations, before decoding
 /// allocates memory for them.
-pub fn check_shape(txn: &[u8]) -> Result<()> {
+pub fn check_txn_size(txn: &[u8]) -> Result<()> {
     fn parts(shape: &Shape) -> usize {
         let ops = shape.success.iter().chain(&shape.failure);
         shape.compare.len()
@@ -29,7 +29,7 @@ pub fn check_shape(txn: &[u8]) -> Result<()> {
                 .sum::<usize>()
     }
     Error::TOO_MANY_OPS
-        .unless(txn.len() <= 2 * PARTS_MAX || parts(&Shape::decode(txn)?) <= PARTS_MAX)
+        .unless(txn.len() <= 2 * TXN_ITEMS_MAX || parts(&Shape::decode(txn)?) <= TXN_ITEMS_MAX)
 }
 
 pub fn check(op: Op<'_>, ops_max: usize) -> Result<()> {

@@ -142,7 +142,7 @@ impl Error {
     }
 
     /// Formats the error the way Go's gRPC library does, because clients match on that text.
-    pub fn in_full(&self) -> String {
+    pub fn to_go_grpc_string(&self) -> String {
         let code = CODE_NAMES[usize::from(self.code)];
         format!("rpc error: code = {code} desc = {self}")
     }

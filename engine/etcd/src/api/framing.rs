@@ -1,6 +1,6 @@
 //! Splits an HTTP body into gRPC or JSON messages and decodes them.
 
-use super::checks::PARTS_MAX;
+use super::checks::TXN_ITEMS_MAX;
 use super::error::{Error, INTERNAL, INVALID_ARGUMENT, RESOURCE_EXHAUSTED, Result};
 use super::schema::Message;
 use bytes::{Buf, Bytes, BytesMut};
@@ -184,7 +184,7 @@ impl Framer {
                 _ => {}
             }
             if scan.depth == 0 {
-                Error::TOO_MANY_OPS.unless(scan.parts <= 2 * PARTS_MAX)?;
+                Error::TOO_MANY_OPS.unless(scan.parts <= 2 * TXN_ITEMS_MAX)?;
                 return Ok(Some(std::mem::take(scan).at));
             }
         }

@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 use std::mem::take;
 
 /// The size up to which a list, item or value is encoded immediately instead of lazily.
-pub const WHOLE_BYTES: usize = 2048;
+pub const EAGER_ENCODING_BYTES: usize = 2048;
 
 /// A singular or repeated message field, identified by its protobuf tag and JSON name.
 #[derive(Clone, Copy)]
@@ -93,8 +93,8 @@ enum Piece {
 impl Piece {
     /// Appends the next bytes of this piece to `out`, and returns whether more remain.
     ///
-    /// `out` must be shorter than `goal` on entry, and may exceed it by about [`WHOLE_BYTES`] on
-    /// return.
+    /// `out` must be shorter than `goal` on entry, and may exceed it by about
+    /// [`EAGER_ENCODING_BYTES`] on return.
     fn write(&mut self, out: &mut Vec<u8>, goal: usize) -> bool {
         let room = goal - out.len();
         match self {
@@ -188,7 +188,9 @@ impl Reply {
                 let length = show.encoded_len(&item);
                 field.begin(format, index, length, out);
                 match format {
-                    Format::Grpc if length <= WHOLE_BYTES || out.len() + length <= goal => {
+                    Format::Grpc
+                        if length <= EAGER_ENCODING_BYTES || out.len() + length <= goal =>
+                    {
                         show.encode(&item, out);
                     }
                     _ => begun = Some(show.reply(format, &item)),
@@ -198,7 +200,7 @@ impl Reply {
         };
         match bytes {
             0 => self,
-            1..=WHOLE_BYTES => self.with_field(field, |reply| {
+            1..=EAGER_ENCODING_BYTES => self.with_field(field, |reply| {
                 reply.tail.reserve(bytes);
                 while write(&mut reply.tail, usize::MAX) {}
             }),
@@ -229,7 +231,7 @@ impl Reply {
     }
 
     /// Wraps this reply in an outer message, as that message's only field.
-    pub fn inside(self, tag: u8, name: &'static str) -> Self {
+    pub fn wrap_in(self, tag: u8, name: &'static str) -> Self {
         Self::of(self.format, &Empty {}).with_replies(Field::One(tag, name), vec![self])
     }
 
@@ -240,7 +242,7 @@ impl Reply {
         match self.format {
             Format::Json if !is_in_stream => {}
             Format::Json => {
-                self = self.inside(1, "result");
+                self = self.wrap_in(1, "result");
                 self.tail.push(b'\n');
             }
             Format::Grpc => {
@@ -264,7 +266,10 @@ impl Reply {
         if self.pieces.is_empty() && self.tail.len() <= length {
             return take(&mut self.tail);
         }
-        let mut chunk = Vec::with_capacity(self.bytes().min(length.saturating_add(WHOLE_BYTES)));
+        let mut chunk = Vec::with_capacity(
+            self.bytes()
+                .min(length.saturating_add(EAGER_ENCODING_BYTES)),
+        );
         self.write(&mut chunk, length);
         if chunk.len() > length {
             self.put_first(chunk.split_off(length));

@@ -64,7 +64,7 @@ async fn owner(member: &Member, token: &HeaderValue, right: Requirement) -> Resu
     let token = token.to_str().map_err(|_| Error::INVALID_TOKEN)?;
     let token = token.strip_prefix("Bearer ").unwrap_or(token);
     let Tokens::Signed(signer) = &member.tokens else {
-        return owner_of_simple(member, token).await;
+        return simple_token_owner(member, token).await;
     };
     let caller = signer.verify(token).ok_or(Error::INVALID_TOKEN)?;
     if caller.login_revision > member.machine.lock().store.auth.revision {
@@ -87,7 +87,7 @@ async fn owner(member: &Member, token: &HeaderValue, right: Requirement) -> Resu
 ///
 /// The token ends with a log offset at or after its login record. If the token is unknown and that
 /// offset has not been applied locally, the member catches up and looks again.
-async fn owner_of_simple(member: &Member, token: &str) -> Result<Caller> {
+async fn simple_token_owner(member: &Member, token: &str) -> Result<Caller> {
     let (secret, offset) = token.split_once('.').ok_or(Error::INVALID_TOKEN)?;
     let offset: u64 = offset.parse().map_err(|_| Error::INVALID_TOKEN)?;
     let hash = hash_of(secret);

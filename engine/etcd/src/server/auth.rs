@@ -1,7 +1,7 @@
 //! etcd's Auth service. Changes go through the log, and the state machine checks the caller's
 //! permission when it applies them.
 
-use super::call::{Answer, Call};
+use super::call::{Call, ChargedResponse};
 use super::kv;
 use super::tokens::Tokens;
 use crate::api::error::{Error, Result};
@@ -19,7 +19,7 @@ use bytes::Bytes;
 const SECRET_LETTERS: usize = 22;
 const LOGIN_TRIES: usize = 20;
 
-async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<Answer> {
+async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<ChargedResponse> {
     let mut change = AuthChange::default();
     fill(&mut change);
     let proposal = call.propose(|command| command.auth = Some(change.into()));
@@ -27,25 +27,25 @@ async fn change(call: &Call, fill: impl FnOnce(&mut AuthChange)) -> Result<Answe
 }
 
 /// Returns the users and roles, using a linearizable read.
-async fn current(call: &Call) -> Result<Auth> {
+async fn read_current_auth(call: &Call) -> Result<Auth> {
     call.member.catch_up().await?;
     Ok(call.member.machine.lock().store.auth.clone())
 }
 
-pub async fn enable(call: &Call, _: Empty) -> Result<Answer> {
+pub async fn enable(call: &Call, _: Empty) -> Result<ChargedResponse> {
     change(call, |change| change.enable = true).await
 }
 
-pub async fn disable(call: &Call, request: Empty) -> Result<Answer> {
+pub async fn disable(call: &Call, request: Empty) -> Result<ChargedResponse> {
     // State version 1 does not support authentication, so there is nothing to disable.
-    if call.member.version() < 2 && !current(call).await?.is_enabled {
-        return super::maintenance::nothing(call, request).await;
+    if call.member.version() < 2 && !read_current_auth(call).await?.is_enabled {
+        return super::maintenance::header_only(call, request).await;
     }
     change(call, |change| change.disable = true).await
 }
 
-pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
-    let auth = current(call).await?;
+pub async fn status(call: &Call, _: Empty) -> Result<ChargedResponse> {
+    let auth = read_current_auth(call).await?;
     Ok(call.answer(&AuthStatusResponse {
         header: call.member.current_header(),
         enabled: auth.is_enabled,
@@ -53,7 +53,7 @@ pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<Answer> {
+pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<ChargedResponse> {
     let mut user = User {
         name: request.name,
         options: request.options.or(Some(UserOptions::default())),
@@ -65,7 +65,7 @@ pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<Answer> {
     change(call, |change| change.add_user = Some(user)).await
 }
 
-pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<Answer> {
+pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<ChargedResponse> {
     // As in etcd, an empty password locks the user out: no login matches an empty hash.
     let hash = match request.password.is_empty() && request.hashed_password.is_empty() {
         true => Bytes::new(),
@@ -84,31 +84,31 @@ async fn hash(call: &Call, password: String, hashed: &str) -> Result<Bytes> {
     call.member.passwords.hash(password, hashed).await
 }
 
-pub async fn delete_user(call: &Call, name: Name) -> Result<Answer> {
+pub async fn delete_user(call: &Call, name: Name) -> Result<ChargedResponse> {
     change(call, |change| change.delete_user = Some(name)).await
 }
 
-pub async fn grant_role(call: &Call, grant: RoleGrant) -> Result<Answer> {
+pub async fn grant_role(call: &Call, grant: RoleGrant) -> Result<ChargedResponse> {
     change(call, |change| change.grant_role = Some(grant)).await
 }
 
-pub async fn revoke_role(call: &Call, revoke: RoleRevoke) -> Result<Answer> {
+pub async fn revoke_role(call: &Call, revoke: RoleRevoke) -> Result<ChargedResponse> {
     change(call, |change| change.revoke_role = Some(revoke)).await
 }
 
-pub async fn add_role(call: &Call, name: Name) -> Result<Answer> {
+pub async fn add_role(call: &Call, name: Name) -> Result<ChargedResponse> {
     change(call, |change| change.add_role = Some(name)).await
 }
 
-pub async fn delete_role(call: &Call, name: RoleName) -> Result<Answer> {
+pub async fn delete_role(call: &Call, name: RoleName) -> Result<ChargedResponse> {
     change(call, |change| change.delete_role = Some(name)).await
 }
 
-pub async fn grant_permission(call: &Call, grant: PermissionGrant) -> Result<Answer> {
+pub async fn grant_permission(call: &Call, grant: PermissionGrant) -> Result<ChargedResponse> {
     change(call, |change| change.grant_permission = Some(grant)).await
 }
 
-pub async fn revoke_permission(call: &Call, revoke: PermissionRevoke) -> Result<Answer> {
+pub async fn revoke_permission(call: &Call, revoke: PermissionRevoke) -> Result<ChargedResponse> {
     change(call, |change| change.revoke_permission = Some(revoke)).await
 }
 
@@ -121,8 +121,8 @@ fn check_reader(call: &Call, auth: &Auth, is_own: impl FnOnce(&User) -> bool) ->
     }
 }
 
-pub async fn user(call: &Call, Name { name }: Name) -> Result<Answer> {
-    let auth = current(call).await?;
+pub async fn user(call: &Call, Name { name }: Name) -> Result<ChargedResponse> {
+    let auth = read_current_auth(call).await?;
     check_reader(call, &auth, |own| own.name == name)?;
     Ok(call.answer(&RolesResponse {
         header: call.member.current_header(),
@@ -130,8 +130,8 @@ pub async fn user(call: &Call, Name { name }: Name) -> Result<Answer> {
     }))
 }
 
-pub async fn role(call: &Call, RoleName { role }: RoleName) -> Result<Answer> {
-    let auth = current(call).await?;
+pub async fn role(call: &Call, RoleName { role }: RoleName) -> Result<ChargedResponse> {
+    let auth = read_current_auth(call).await?;
     check_reader(call, &auth, |own| own.has_role(&role))?;
     let mut perm = auth.role(&role)?.permissions.clone();
     if role == ROOT {
@@ -145,8 +145,8 @@ pub async fn role(call: &Call, RoleName { role }: RoleName) -> Result<Answer> {
     Ok(call.answer(&RoleResponse { header, perm }))
 }
 
-pub async fn users(call: &Call, _: Empty) -> Result<Answer> {
-    let auth = current(call).await?;
+pub async fn users(call: &Call, _: Empty) -> Result<ChargedResponse> {
+    let auth = read_current_auth(call).await?;
     auth.check_root(&call.caller)?;
     Ok(call.answer(&UsersResponse {
         header: call.member.current_header(),
@@ -154,8 +154,8 @@ pub async fn users(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-pub async fn roles(call: &Call, _: Empty) -> Result<Answer> {
-    let auth = current(call).await?;
+pub async fn roles(call: &Call, _: Empty) -> Result<ChargedResponse> {
+    let auth = read_current_auth(call).await?;
     auth.check_root(&call.caller)?;
     Ok(call.answer(&RolesResponse {
         header: call.member.current_header(),
@@ -163,7 +163,10 @@ pub async fn roles(call: &Call, _: Empty) -> Result<Answer> {
     }))
 }
 
-pub async fn log_in(call: &Call, LoginRequest { name, password }: LoginRequest) -> Result<Answer> {
+pub async fn log_in(
+    call: &Call,
+    LoginRequest { name, password }: LoginRequest,
+) -> Result<ChargedResponse> {
     // Retry, because the password may be set again (even to the same value) while it is being
     // verified.
     for _ in 0..LOGIN_TRIES {
@@ -181,7 +184,7 @@ pub async fn log_in(call: &Call, LoginRequest { name, password }: LoginRequest) 
 async fn token_for(call: &Call, name: &str, since: u64) -> Result<Option<String>> {
     let member = &call.member;
     if let Tokens::Signed(signer) = &member.tokens {
-        let auth = current(call).await?;
+        let auth = read_current_auth(call).await?;
         let is_same = auth.user(name).is_ok_and(|user| user.since == since);
         return is_same
             .then(|| signer.sign(name, auth.revision))
@@ -207,7 +210,7 @@ async fn token_for(call: &Call, name: &str, since: u64) -> Result<Option<String>
 
 /// Verifies a user's password, and returns the auth revision at which it was set.
 async fn check_password(call: &Call, name: &str, password: String) -> Result<u64> {
-    let auth = current(call).await?;
+    let auth = read_current_auth(call).await?;
     Error::NO_AUTH.unless(auth.is_enabled)?;
     let user = auth.user(name).ok().filter(|user| user.has_password());
     // One check at a time per connection, so that it cannot starve the logins of others.

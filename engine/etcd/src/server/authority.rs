@@ -58,7 +58,7 @@ impl Fields<'_> {
                 0x20.. => (5, false),
                 _ => (4, true),
             };
-            let index = self.number(bits)?;
+            let index = self.decode_hpack_integer(bits)?;
             if is_literal {
                 let is_authority = match index {
                     0 => NAMES.contains(&&self.bytes[self.text()?]),
@@ -78,7 +78,7 @@ impl Fields<'_> {
     }
 
     /// Decodes an HPACK integer with a prefix of `bits` bits.
-    fn number(&mut self, bits: u8) -> Option<usize> {
+    fn decode_hpack_integer(&mut self, bits: u8) -> Option<usize> {
         let full = (1 << bits) - 1;
         let mut number = self.byte()? & full;
         if number < full {
@@ -95,7 +95,7 @@ impl Fields<'_> {
     }
 
     fn text(&mut self) -> Option<Range<usize>> {
-        let (start, length) = (self.at, self.number(7)?);
+        let (start, length) = (self.at, self.decode_hpack_integer(7)?);
         self.at += length;
         (self.at <= self.bytes.len()).then_some(start..self.at)
     }

@@ -1,7 +1,7 @@
 //! Background tasks that run for the lifetime of a member, such as leader monitoring, lease expiry
 //! and auto-compaction.
 
-use super::member::{Condition, Member};
+use super::member::{HealthState, Member};
 use super::{members, memory, pages, renewals, voters};
 use crate::api::messages::Revision;
 use crate::state::ids::member_id;
@@ -17,10 +17,10 @@ use tokio::time::sleep;
 
 const TICK: Duration = Duration::from_millis(100);
 /// How long the member may be without a leader before calls that require one fail.
-const CUT_OFF_AFTER: Duration = Duration::from_secs(3);
+const LEADERLESS_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum time that a leader takes to detect the loss of its quorum, with the default
 /// timeouts.
-const MAJORITY_MISSED_AFTER: Duration = Duration::from_millis(1500);
+const QUORUM_LOSS_DETECTION_TIME: Duration = Duration::from_millis(1500);
 /// How long a member with a disk fault may lag before it is considered stalled. This is longer than
 /// an election takes.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
@@ -89,7 +89,7 @@ async fn follow_leader(member: Arc<Member>) {
         // find a leader.
         leaderless = match (status.leader, status.health.fault) {
             (None, _) => leaderless + TICK,
-            (_, Some(Fault::NoMajority)) if had_majority => MAJORITY_MISSED_AFTER,
+            (_, Some(Fault::NoMajority)) if had_majority => QUORUM_LOSS_DETECTION_TIME,
             (_, Some(Fault::NoMajority)) => leaderless + TICK,
             _ => Duration::ZERO,
         };
@@ -98,18 +98,18 @@ async fn follow_leader(member: Arc<Member>) {
             current_at = Instant::now();
         }
         let of_disk = status.health.fault.filter(|fault| fault.is_of_disk());
-        if leaderless >= CUT_OFF_AFTER && !member.condition().is_cut_off {
+        if leaderless >= LEADERLESS_TIMEOUT && !member.condition().is_cut_off {
             warn_of_missing_votes(&member);
         }
-        let listed = members::listed(&member);
+        let listed = members::local_member_list(&member);
         if published.as_ref() != Some(&listed) {
             pages::publish_for_peers(&member, listed.clone());
             published = Some(listed);
         }
         member.condition.send_if_modified(|known| {
-            let now = Condition {
-                is_cut_off: leaderless >= CUT_OFF_AFTER,
-                stuck: of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER),
+            let now = HealthState {
+                is_cut_off: leaderless >= LEADERLESS_TIMEOUT,
+                blocking_disk_fault: of_disk.filter(|_| current_at.elapsed() > STUCK_AFTER),
                 ..*known
             };
             std::mem::replace(known, now) != now
@@ -121,7 +121,7 @@ async fn follow_leader(member: Arc<Member>) {
 /// Explains why there may be no leader although most listed voters run.
 fn warn_of_missing_votes(member: &Member) {
     let membership = member.membership();
-    for id in membership.unsettled() {
+    for id in membership.members_needing_action() {
         if matches!(membership.phase(id), Phase::Joining | Phase::Emptied) {
             tracing::warn!(
                 "there is no leader, and member {id:x} cannot vote until it has caught up with \
@@ -164,7 +164,7 @@ fn tick(member: &Member) -> Option<(u32, Command)> {
     };
     let due = Command {
         expire: deadlines
-            .ended()
+            .expired_leases()
             .take(expiries)
             .map(|id| store.leases[&id].clone())
             .collect(),

@@ -11,14 +11,14 @@ use tokio::sync::mpsc;
 const BLOB_BYTES: usize = 64 << 10;
 
 /// A writer that sends backup data from a blocking thread to the async task that serves the client.
-struct Blobs {
+struct BackupChunkWriter {
     responses: mpsc::Sender<SnapshotResponse>,
     /// The number of backup bytes left to send. Includes the trailing hash, because some clients
     /// stop reading at 0.
     remaining_bytes: u64,
 }
 
-impl Write for Blobs {
+impl Write for BackupChunkWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let blob = &bytes[..bytes.len().min(BLOB_BYTES)];
         let remaining_bytes = self.remaining_bytes - blob.len() as u64;
@@ -55,7 +55,7 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
     let (responses, mut written) = mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {
         let (_charge, plan) = (charge, Plan::of(&store, version)?);
-        let blobs = Blobs {
+        let blobs = BackupChunkWriter {
             responses,
             remaining_bytes: plan.bytes,
         };

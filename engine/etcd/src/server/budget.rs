@@ -2,7 +2,7 @@
 //!
 //! Each resource has its own [`Pool`], so that one kind of call cannot starve another. Every pool
 //! has a per-connection limit, tracked by an [`Account`], and a global limit, tracked by the
-//! [`Budget`]. A [`Charge`] reserves capacity from both and releases it on drop.
+//! [`Budget`]. A [`Reservation`] reserves capacity from both and releases it on drop.
 //!
 //! New calls and request bytes are rejected when their pool is full, while responses wait for
 //! capacity. If the pool of unsent bytes stops making progress, the connections that hold the most
@@ -63,9 +63,9 @@ const LIMITS: [(usize, usize, Limit); POOLS] = [
 pub const STREAMS_MAX: u32 = 1 << 17;
 /// The size up to which buffers are exempt from memory accounting. The limit on concurrent calls
 /// already bounds their total.
-pub const FREE_BYTES: usize = 4096;
+pub const UNACCOUNTED_BYTES_MAX: usize = 4096;
 /// How long a connection's socket may accept no data before the connection is closed.
-pub const STALL: Duration = Duration::from_secs(30);
+pub const SOCKET_STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a global pool may make no progress before the connections that hold most of it are
 /// closed.
 const POOL_STALL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -131,18 +131,23 @@ pub struct Account {
 
 /// A reservation of capacity in a resource pool, released on drop.
 #[derive(Default)]
-pub struct Charge(Option<(Arc<Account>, Pool, usize)>);
+pub struct Reservation(Option<(Arc<Account>, Pool, usize)>);
 
-impl Charge {
+impl Reservation {
     pub fn amount(&self) -> usize {
         self.0.as_ref().map_or(0, |(_, _, amount)| *amount)
     }
 
     /// Reduces the reservation to at most `bytes`. Releases it entirely if `bytes` is at most
-    /// `FREE_BYTES`.
+    /// `UNACCOUNTED_BYTES_MAX`.
     pub fn shrink_to(&mut self, bytes: usize) {
         if let Some((account, pool, amount)) = &mut self.0 {
-            let kept = if bytes > FREE_BYTES { bytes } else { 0 }.min(*amount);
+            let kept = if bytes > UNACCOUNTED_BYTES_MAX {
+                bytes
+            } else {
+                0
+            }
+            .min(*amount);
             for share in account.shares(*pool) {
                 share.free.add_permits(*amount - kept);
             }
@@ -151,7 +156,7 @@ impl Charge {
     }
 
     /// Returns whether this reservation holds capacity that another call is waiting for.
-    pub fn is_wanted(&self) -> bool {
+    pub fn has_waiters(&self) -> bool {
         self.0.as_ref().is_some_and(|(account, pool, amount)| {
             let has_waiting = |share: &&Share| share.waiting.load(Ordering::Relaxed) > 0;
             *amount > 0 && account.shares(*pool).iter().any(has_waiting)
@@ -159,7 +164,7 @@ impl Charge {
     }
 }
 
-impl Drop for Charge {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.shrink_to(0);
     }
@@ -219,14 +224,14 @@ impl Account {
 
     /// Caps the amount charged for one reservation at a quarter of the per-connection limit, to
     /// leave capacity for other calls.
-    fn counted(pool: Pool, amount: usize) -> usize {
+    fn capped_charge(pool: Pool, amount: usize) -> usize {
         amount.min(LIMITS[pool as usize].0 / 4)
     }
 
     /// Reserves `amount` from `pool` without waiting. Fails if the connection's limit or the global
     /// limit is reached.
-    pub fn try_take(self: &Arc<Self>, pool: Pool, amount: usize) -> Result<Charge> {
-        let amount = Self::counted(pool, amount);
+    pub fn try_take(self: &Arc<Self>, pool: Pool, amount: usize) -> Result<Reservation> {
+        let amount = Self::capped_charge(pool, amount);
         let take = |share: &'_ Share| {
             share
                 .free
@@ -240,7 +245,7 @@ impl Account {
             self.hit(LIMITS[pool as usize].2);
             return Err(Error::BUSY);
         }
-        Ok(Charge(Some((Arc::clone(self), pool, amount))))
+        Ok(Reservation(Some((Arc::clone(self), pool, amount))))
     }
 
     /// Tries to reserve memory for a response's result list. On failure, returns the pool that
@@ -248,13 +253,13 @@ impl Account {
     ///
     /// A list may use at most half of the free capacity, so that large lists cannot block much
     /// smaller ones.
-    fn try_take_list(self: &Arc<Self>, bytes: usize) -> std::result::Result<Charge, &Share> {
-        if bytes <= FREE_BYTES {
-            return Ok(Charge::default());
+    fn try_take_list(self: &Arc<Self>, bytes: usize) -> std::result::Result<Reservation, &Share> {
+        if bytes <= UNACCOUNTED_BYTES_MAX {
+            return Ok(Reservation::default());
         }
         let (shares, needed) = (
             self.shares(Pool::Lists),
-            2 * Self::counted(Pool::Lists, bytes),
+            2 * Self::capped_charge(Pool::Lists, bytes),
         );
         match shares
             .into_iter()
@@ -265,13 +270,13 @@ impl Account {
         }
     }
 
-    pub fn take_list_at_once(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
+    pub fn take_list_at_once(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         self.try_take_list(bytes).ok()
     }
 
     /// Reserves memory for a response's result list, waiting if necessary. While it waits, calls
     /// whose clients have stopped reading are cancelled to free their lists.
-    pub async fn take_list(self: &Arc<Self>, bytes: usize) -> Charge {
+    pub async fn take_list(self: &Arc<Self>, bytes: usize) -> Reservation {
         let mut waiting = None;
         loop {
             match self.try_take_list(bytes) {
@@ -287,16 +292,16 @@ impl Account {
     }
 
     /// Reserves memory for an encoded response chunk, waiting if necessary.
-    pub async fn take_chunk(self: &Arc<Self>, bytes: usize) -> Result<Charge> {
+    pub async fn take_chunk(self: &Arc<Self>, bytes: usize) -> Result<Reservation> {
         match self.try_take(Pool::Chunks, bytes) {
             Ok(charge) => Ok(charge),
             Err(_) => Box::pin(self.wait_for(Pool::Chunks, bytes)).await,
         }
     }
 
-    async fn wait_for(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Charge> {
+    async fn wait_for(self: &Arc<Self>, pool: Pool, bytes: usize) -> Result<Reservation> {
         let [own, shared] = self.shares(pool);
-        let Ok(own) = timeout(STALL, own.wait_for(bytes)).await else {
+        let Ok(own) = timeout(SOCKET_STALL_TIMEOUT, own.wait_for(bytes)).await else {
             self.evicted.notify_one();
             return Err(Error::TIMEOUT);
         };
@@ -306,7 +311,7 @@ impl Account {
             if let Ok(shared) = timeout(POOL_STALL_TIMEOUT, &mut waiting).await {
                 own.forget();
                 shared.forget();
-                return Ok(Charge(Some((Arc::clone(self), pool, bytes))));
+                return Ok(Reservation(Some((Arc::clone(self), pool, bytes))));
             }
             if grants
                 .compare_exchange(before, before + 1, Ordering::Relaxed, Ordering::Relaxed)

@@ -1,6 +1,6 @@
 //! The per-call context that is passed to RPC handlers, for both gRPC and JSON.
 
-use super::budget::{Account, Charge};
+use super::budget::{Account, Reservation};
 use super::member::{Member, unavailable};
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::Format;
@@ -35,15 +35,15 @@ pub struct Call {
 }
 
 /// A response, together with the memory reservation for its result lists.
-pub struct Answer(pub Reply, pub Charge);
+pub struct ChargedResponse(pub Reply, pub Reservation);
 
 impl Call {
     pub fn reply(&self, message: &impl Message) -> Reply {
         Reply::of(self.format, message)
     }
 
-    pub fn answer(&self, message: &impl Message) -> Answer {
-        Answer(self.reply(message), Charge::default())
+    pub fn answer(&self, message: &impl Message) -> ChargedResponse {
+        ChargedResponse(self.reply(message), Reservation::default())
     }
 
     /// Proposes a command on behalf of the caller. The state machine checks the caller's
@@ -75,11 +75,11 @@ impl Call {
         &self,
         bytes: usize,
         work: impl FnOnce() -> Result<T> + Send + 'static,
-    ) -> Result<(T, Charge)> {
+    ) -> Result<(T, Reservation)> {
         // Boxed so that this rarely used path does not enlarge the future of every call.
         Box::pin(async {
             let charge = self.account.take_list(bytes).await;
-            let thread = Arc::clone(&self.member.scans).acquire_owned().await;
+            let thread = Arc::clone(&self.member.scan_permits).acquire_owned().await;
             let task = tokio::task::spawn_blocking(move || {
                 let _thread = thread;
                 work().map(|result| (result, charge))
@@ -96,7 +96,7 @@ impl Call {
     pub async fn scan_and_count<T: Send + 'static>(
         &self,
         work: impl Fn() -> (T, usize) + Send + Sync + 'static,
-    ) -> Result<(T, Charge)> {
+    ) -> Result<(T, Reservation)> {
         let first = Arc::new(work);
         let again = Arc::clone(&first);
         let ((result, bytes), _) = self.scan(0, move || Ok(first())).await?;
@@ -121,7 +121,7 @@ impl Call {
         let mut condition = self.member.condition.subscribe();
         loop {
             let now = *condition.borrow_and_update();
-            if let Some(fault) = now.stuck {
+            if let Some(fault) = now.blocking_disk_fault {
                 return unavailable(fault);
             } else if now.is_cut_off && self.needs_leader {
                 return Error::NO_LEADER;

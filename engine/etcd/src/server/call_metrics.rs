@@ -18,7 +18,7 @@ struct Counts {
     started: AtomicU64,
     by_code: [AtomicU64; CODE_NAMES.len()],
     /// The number of calls in each latency bucket. The last bucket counts calls above all bounds.
-    by_time: [AtomicU64; BOUNDS_US.len() + 1],
+    latency_buckets: [AtomicU64; BOUNDS_US.len() + 1],
     total_us: AtomicU64,
 }
 
@@ -54,7 +54,7 @@ impl Drop for CallMetrics {
         let (counts, us) = (self.counts, self.began.elapsed().as_micros() as u64);
         let bucket = BOUNDS_US.partition_point(|bound| *bound < us);
         counts.by_code[usize::from(self.code)].fetch_add(1, Ordering::Relaxed);
-        counts.by_time[bucket].fetch_add(1, Ordering::Relaxed);
+        counts.latency_buckets[bucket].fetch_add(1, Ordering::Relaxed);
         counts.total_us.fetch_add(us, Ordering::Relaxed);
     }
 }
@@ -81,7 +81,10 @@ pub fn metrics() -> String {
         if calls > 0 {
             let (name, mut below) = ("grpc_server_handling_seconds", 0);
             let bounds = BOUNDS_US.iter().map(|us| seconds(*us).to_string());
-            for (bound, count) in bounds.chain(["+Inf".to_owned()]).zip(&counts.by_time) {
+            for (bound, count) in bounds
+                .chain(["+Inf".to_owned()])
+                .zip(&counts.latency_buckets)
+            {
                 below += get(count);
                 let _ = writeln!(times, r#"{name}_bucket{{{labels},le="{bound}"}} {below}"#);
             }

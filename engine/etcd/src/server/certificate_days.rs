@@ -19,7 +19,7 @@ pub(super) fn on_loaded(parts: &ListenerParts) {
 }
 
 /// Returns the days until the certificate or a CA expires, or `None` without TLS.
-pub(super) fn left() -> Option<i64> {
+pub(super) fn days_left() -> Option<i64> {
     let end_s = (*END_S.lock())?;
     Some((end_s - ASN1Time::now().timestamp()).div_euclid(86_400))
 }

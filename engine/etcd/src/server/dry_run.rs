@@ -10,12 +10,12 @@ use crate::state::txn::Plan;
 
 /// The amount of stored data below which a response is certain to encode to less than 2 GiB, even
 /// in JSON.
-const SURE_BYTES: i64 = 1 << 30;
+const SAFE_STORE_BYTES: i64 = 1 << 30;
 
 /// Dry-runs `op` on a copy of the store, and fails if its response would be too large. Skips the
 /// dry run if the response is certain to fit.
 pub async fn check_response_size(call: &Call, op: Op<'_>) -> Result<()> {
-    let (lists, single) = reads(op);
+    let (lists, single) = count_reads(op);
     if lists + single == 0 {
         return Ok(());
     }
@@ -45,12 +45,12 @@ pub async fn check_response_size(call: &Call, op: Op<'_>) -> Result<()> {
 fn surely_fits(keys: &Keys, lists: usize, single: usize, value_bytes_max: usize) -> bool {
     let one = keys.bytes.min(value_bytes_max as i64);
     let bytes = keys.bytes.saturating_mul(lists as i64) + one.saturating_mul(single as i64);
-    bytes < SURE_BYTES && keys.scan_steps().saturating_mul(lists) <= keys.steps_max().0
+    bytes < SAFE_STORE_BYTES && keys.scan_steps().saturating_mul(lists) <= keys.steps_max().0
 }
 
 /// Returns the number of key ranges and the number of single keys that the response to `op` can
 /// contain.
-fn reads(op: Op<'_>) -> (usize, usize) {
+fn count_reads(op: Op<'_>) -> (usize, usize) {
     let of = |end: &[u8]| (usize::from(!end.is_empty()), usize::from(end.is_empty()));
     match op {
         Op::Range(range) => of(&range.range_end),
@@ -61,7 +61,7 @@ fn reads(op: Op<'_>) -> (usize, usize) {
             success, failure, ..
         }) => {
             let ops = success.iter().chain(failure).filter_map(RequestOp::op);
-            ops.map(reads)
+            ops.map(count_reads)
                 .fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1))
         }
     }

@@ -3,7 +3,7 @@
 use crate::api::framing::Format;
 use crate::api::messages::{DeleteResponse, Done, Header, RangeResponse, TxnResponse};
 use crate::api::reply::{Field, Reply};
-use crate::state::shown::Shown;
+use crate::state::shown::FieldSelection;
 use crate::state::txn::{Effect, Outcome};
 
 pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
@@ -12,7 +12,7 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
         Effect::Put(Some(old)) => Reply::of(format, &Done { header }).with_items(
             Field::One(2, "prev_kv"),
             vec![old],
-            Shown::All,
+            FieldSelection::All,
         ),
         Effect::Range(found) => {
             let head = Reply::of(
@@ -35,7 +35,7 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     prev_kvs: Vec::new(),
                 },
             );
-            head.with_items(Field::Many(3, "prev_kvs"), old, Shown::All)
+            head.with_items(Field::Many(3, "prev_kvs"), old, FieldSelection::All)
         }
         Effect::Txn(succeeded, all) => {
             let inner = all.into_iter().map(|Outcome { revision, effect }| {
@@ -49,7 +49,7 @@ pub fn reply(format: Format, header: Option<Header>, effect: Effect) -> Reply {
                     revision,
                     ..Header::default()
                 };
-                reply(format, Some(header), effect).inside(tag, name)
+                reply(format, Some(header), effect).wrap_in(tag, name)
             });
             let head = TxnResponse {
                 header,

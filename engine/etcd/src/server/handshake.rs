@@ -69,7 +69,7 @@ impl Acceptor {
     ) -> Result<Arc<Self>, String> {
         let read_identity = move |files: &Files| own.clone().map_or_else(|| files.identity(), Ok);
         let read_trusted = |files: &Files| {
-            (!files.authority.is_empty())
+            (!files.ca_file.is_empty())
                 .then(|| files.trusted())
                 .transpose()
         };
@@ -93,7 +93,7 @@ impl Acceptor {
             rejections: Mutex::default(),
         });
         let followed = Arc::clone(&acceptor);
-        files.follow(move |files| {
+        files.load_and_watch(move |files| {
             // One damaged file must not keep a removed CA or a revoked certificate in use.
             let results = [
                 read_identity(files).map(|new| parts.identity = new),

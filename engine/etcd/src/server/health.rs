@@ -1,8 +1,8 @@
 //! The gRPC Health service. As in etcd, it reports only on the server as a whole, under the empty
 //! service name.
 
-use super::call::{Answer, Call};
-use super::member::Condition;
+use super::call::{Call, ChargedResponse};
+use super::member::HealthState;
 use super::sink::Sink;
 use crate::api::error::{Error, NOT_FOUND, Result};
 use crate::api::messages::{
@@ -13,21 +13,21 @@ const SERVING: i32 = 1;
 const NOT_SERVING: i32 = 2;
 const SERVICE_UNKNOWN: i32 = 3;
 
-fn status(request: &HealthRequest, condition: Condition) -> i32 {
-    match condition.stuck {
+fn status(request: &HealthRequest, condition: HealthState) -> i32 {
+    match condition.blocking_disk_fault {
         _ if !request.service.is_empty() => SERVICE_UNKNOWN,
         None if !condition.is_stopping && !condition.lacks_vote => SERVING,
         _ => NOT_SERVING,
     }
 }
 
-pub async fn check(call: &Call, request: HealthRequest) -> Result<Answer> {
+pub async fn check(call: &Call, request: HealthRequest) -> Result<ChargedResponse> {
     let status = status(&request, call.member.condition());
     Error::new(NOT_FOUND, "unknown service").unless(status != SERVICE_UNKNOWN)?;
     Ok(call.answer(&HealthResponse { status }))
 }
 
-pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
+pub async fn list(call: &Call, _: Empty) -> Result<ChargedResponse> {
     let status = status(&HealthRequest::default(), call.member.condition());
     let own = ServiceHealth {
         service: String::new(),

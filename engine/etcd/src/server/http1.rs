@@ -3,7 +3,7 @@
 use super::outlet::{Body, Outlet};
 use super::routes::{self, Connection};
 use super::socket::Stream;
-use super::source::Inlet;
+use super::source::RequestBody;
 use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1::Builder;
@@ -26,9 +26,9 @@ pub async fn serve(
         let ((head, response), (messages, body)) = (oneshot::channel(), mpsc::unbounded_channel());
         let (head, connection) = (Some(head), Arc::clone(connection));
         let outlet = Outlet::Http1 { head, messages };
-        tokio::spawn(
-            async move { routes::serve(&connection, request.map(Inlet::Http1), outlet).await },
-        );
+        tokio::spawn(async move {
+            routes::serve(&connection, request.map(RequestBody::Http1), outlet).await
+        });
         async {
             let messages = body;
             (response.await).map(|head| head.map(|length| Body { messages, length }))

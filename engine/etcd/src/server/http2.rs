@@ -1,12 +1,12 @@
 //! Serves an HTTP/2 connection. One task runs the connection and all of its calls, so responses
 //! that become ready together are sent in one write.
 
-use super::budget::{STALL, STREAMS_MAX};
+use super::budget::{SOCKET_STALL_TIMEOUT, STREAMS_MAX};
 use super::outlet::{Chunk, Outlet};
 use super::routes::{self, Connection};
 use super::sink::CHUNK_BYTES;
 use super::socket::Socket;
-use super::source::Inlet;
+use super::source::RequestBody;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use h2::server::Builder;
@@ -61,7 +61,11 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
                 return Poll::Ready(());
             };
             let outlet = Outlet::Http2 { head, body: None };
-            calls.push(routes::serve(connection, request.map(Inlet::Http2), outlet));
+            calls.push(routes::serve(
+                connection,
+                request.map(RequestBody::Http2),
+                outlet,
+            ));
         }
         // If these calls respond immediately, `h2` wakes this task again.
         run_woken(&mut calls, cx);
@@ -92,7 +96,7 @@ async fn until_silent(mut pings: PingPong) {
     loop {
         sleep(PING_EVERY).await;
         if !matches!(
-            timeout(2 * STALL, pings.ping(Ping::opaque())).await,
+            timeout(2 * SOCKET_STALL_TIMEOUT, pings.ping(Ping::opaque())).await,
             Ok(Ok(_))
         ) {
             return;

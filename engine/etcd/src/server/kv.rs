@@ -1,7 +1,7 @@
 //! etcd's KV service: Range, Put, DeleteRange, Txn and Compact.
 
-use super::budget::Charge;
-use super::call::{Answer, Call};
+use super::budget::Reservation;
+use super::call::{Call, ChargedResponse};
 use super::dry_run::check_response_size;
 use super::effects::reply;
 use super::sink::Sink;
@@ -11,9 +11,9 @@ use crate::api::messages::{
     DeleteRequest, Header, Op, PutRequest, RangeRequest, Revision, TxnRequest, order, sort,
 };
 use crate::state::entry::Entry;
-use crate::state::keys::Steps;
+use crate::state::keys::WorkBudget;
 use crate::state::machine::State;
-use crate::state::range::{Found, is_sorted, limit_of};
+use crate::state::range::{RangeResult, is_sorted, limit_of};
 use crate::state::txn::{self, Effect, Outcome};
 use parking_lot::MutexGuard;
 use prost::Message;
@@ -27,14 +27,14 @@ const STREAM_KEYS: usize = 256;
 /// only way to tell it that a member is unhealthy.
 const HEALTH_KEY: &[u8] = b"health";
 
-pub async fn range(call: &Call, request: RangeRequest) -> Result<Answer> {
+pub async fn range(call: &Call, request: RangeRequest) -> Result<ChargedResponse> {
     if request.key == HEALTH_KEY && request.range_end.is_empty() && !request.serializable {
         super::probes::endpoint_health(&call.member).await?;
     }
     answer(call, read(call, &request).await?, None).await
 }
 
-pub async fn put(call: &Call, request: PutRequest) -> Result<Answer> {
+pub async fn put(call: &Call, request: PutRequest) -> Result<ChargedResponse> {
     answer_write(call, run_put(call, request).await?).await
 }
 
@@ -43,19 +43,19 @@ pub async fn run_put(call: &Call, request: PutRequest) -> Result<Outcome> {
     call.propose(|command| command.put = Some(request)).await
 }
 
-pub async fn delete(call: &Call, request: DeleteRequest) -> Result<Answer> {
+pub async fn delete(call: &Call, request: DeleteRequest) -> Result<ChargedResponse> {
     check_write(call, Op::Delete(&request), &request).await?;
     check_response_size(call, Op::Delete(&request)).await?;
     let proposal = call.propose(|command| command.delete = Some(request.into()));
     answer_write(call, proposal.await?).await
 }
 
-pub async fn compact(call: &Call, request: Revision) -> Result<Answer> {
+pub async fn compact(call: &Call, request: Revision) -> Result<ChargedResponse> {
     let proposal = call.propose(|command| command.compact = Some(request));
     answer_write(call, proposal.await?).await
 }
 
-pub async fn txn(call: &Call, request: TxnRequest) -> Result<Answer> {
+pub async fn txn(call: &Call, request: TxnRequest) -> Result<ChargedResponse> {
     let writes = reads_of(&request).is_none();
     let outcome = run_txn(call, request).await?;
     match writes {
@@ -128,7 +128,7 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
             left.min(STREAM_KEYS)
         };
         request.limit = i64::try_from(keys).unwrap_or(0);
-        let (now, mut page, lists) = find(call, &request).await?;
+        let (now, mut page, lists) = execute_range(call, &request).await?;
         let (revision, count) = *whole.get_or_insert((now, page.count));
         left -= page.entries.len();
         let last = page.entries.last().filter(|_| page.more && left > 0);
@@ -149,21 +149,21 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
 /// `count` and `more`.
 async fn send_page(
     call: &Call,
-    mut page: Found,
+    mut page: RangeResult,
     header: Option<Header>,
-    (sink, lists): (&Sink, &Charge),
+    (sink, lists): (&Sink, &Reservation),
 ) -> Result<()> {
     let send = |header, found| {
         let response = reply(call.format, header, Effect::Range(found));
-        sink.send_listed(response.inside(1, "range_response"), lists)
+        sink.send_listed(response.wrap_in(1, "range_response"), lists)
     };
     let mut bytes = 0;
     for entry in std::mem::take(&mut page.entries) {
         if bytes >= STREAM_BYTES {
-            let part = Found {
+            let part = RangeResult {
                 entries: std::mem::take(&mut page.entries),
                 shown: page.shown,
-                ..Found::default()
+                ..RangeResult::default()
             };
             send(None, part).await?;
             bytes = 0;
@@ -176,7 +176,10 @@ async fn send_page(
 
 /// Executes a Range request. Returns the store's revision, the result, and the memory reservation
 /// for the result.
-pub async fn find(call: &Call, request: &RangeRequest) -> Result<(i64, Found, Charge)> {
+pub async fn execute_range(
+    call: &Call,
+    request: &RangeRequest,
+) -> Result<(i64, RangeResult, Reservation)> {
     let (outcome, charge) =
         complete(call, read(call, request).await?, None, |outcome| outcome).await?;
     let Effect::Range(found) = outcome.effect else {
@@ -217,11 +220,11 @@ async fn read(call: &Call, request: &RangeRequest) -> Result<Outcome> {
 async fn complete<T: Send + 'static>(
     call: &Call,
     mut outcome: Outcome,
-    mut steps: Option<Steps>,
+    mut steps: Option<WorkBudget>,
     then: impl FnOnce(Outcome) -> T + Send + 'static,
-) -> Result<(T, Charge)> {
+) -> Result<(T, Reservation)> {
     if !outcome.is_long() {
-        return Ok((then(outcome), Charge::default()));
+        return Ok((then(outcome), Reservation::default()));
     }
     let bytes = |outcome: &Outcome| outcome.keys() * size_of::<Entry>();
     let work = (bytes(&outcome), move || {
@@ -238,20 +241,24 @@ async fn complete<T: Send + 'static>(
 ///
 /// No work limit applies, because the write can no longer be rejected, even if the store has grown
 /// since its dry run.
-pub async fn answer_write(call: &Call, outcome: Outcome) -> Result<Answer> {
+pub async fn answer_write(call: &Call, outcome: Outcome) -> Result<ChargedResponse> {
     const STORED: &str = "the write is stored, but its response has more than 2 GiB";
-    let answer = answer(call, outcome, Some(Steps(usize::MAX))).await?;
+    let answer = answer(call, outcome, Some(WorkBudget(usize::MAX))).await?;
     match i32::try_from(answer.0.bytes()) {
         Ok(_) => Ok(answer),
         Err(_) => Err(Error::new(UNKNOWN, STORED)),
     }
 }
 
-async fn answer(call: &Call, outcome: Outcome, steps: Option<Steps>) -> Result<Answer> {
+async fn answer(
+    call: &Call,
+    outcome: Outcome,
+    steps: Option<WorkBudget>,
+) -> Result<ChargedResponse> {
     let (format, header) = (call.format, call.member.header(outcome.revision));
     let (reply, charge) = complete(call, outcome, steps, move |outcome| {
         reply(format, header, outcome.effect)
     })
     .await?;
-    Ok(Answer(reply, charge))
+    Ok(ChargedResponse(reply, charge))
 }

@@ -2,7 +2,7 @@
 //! remaining TTLs.
 
 use super::admission::{Requirement, check_token_again};
-use super::call::{Answer, Call};
+use super::call::{Call, ChargedResponse};
 use super::member::random_id;
 use super::sink::Sink;
 use super::source::Source;
@@ -15,7 +15,7 @@ use crate::state::rights::{Access, Caller};
 use crate::state::shown::AsKey;
 use crate::state::store::{Store, TTL_MIN};
 
-pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Result<Answer> {
+pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Result<ChargedResponse> {
     let id = if id == 0 { random_id() } else { id };
     let outcome = call
         .propose(|command| command.grant = Some(GrantRequest { ttl, id }))
@@ -28,7 +28,7 @@ pub async fn grant(call: &Call, GrantRequest { ttl, id }: GrantRequest) -> Resul
     }))
 }
 
-pub async fn revoke(call: &Call, lease: LeaseId) -> Result<Answer> {
+pub async fn revoke(call: &Call, lease: LeaseId) -> Result<ChargedResponse> {
     let proposal = call.propose(|command| command.revoke = Some(lease));
     kv::answer_write(call, proposal.await?).await
 }
@@ -82,7 +82,7 @@ pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()>
     Ok(())
 }
 
-pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<Answer> {
+pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<ChargedResponse> {
     let question = Question {
         lease: id,
         ..Question::default()
@@ -105,10 +105,10 @@ pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<
         )
     };
     let (reply, charge) = call.scan_and_count(with_keys).await?;
-    Ok(Answer(reply, charge))
+    Ok(ChargedResponse(reply, charge))
 }
 
-pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
+pub async fn list(call: &Call, _: Empty) -> Result<ChargedResponse> {
     call.member.catch_up().await?;
     let head = call.reply(&Done {
         header: call.member.current_header(),
@@ -127,5 +127,5 @@ pub async fn list(call: &Call, _: Empty) -> Result<Answer> {
             ))
         })
         .await?;
-    Ok(Answer(reply, charge))
+    Ok(ChargedResponse(reply, charge))
 }

@@ -1,6 +1,6 @@
 //! Accepts connections. One port serves HTTP/1.1 and HTTP/2.
 
-use super::budget::{Budget, STALL};
+use super::budget::{Budget, SOCKET_STALL_TIMEOUT};
 use super::handshake::Acceptor;
 use super::member::Member;
 use super::port::{Accepted, Listening};
@@ -148,7 +148,7 @@ impl Server {
         };
         let overdue = async {
             ending().await;
-            sleep(STALL).await;
+            sleep(SOCKET_STALL_TIMEOUT).await;
         };
         tokio::select! {
             biased;

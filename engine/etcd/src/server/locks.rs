@@ -4,8 +4,8 @@
 //! revision holds the lock or leads, and every other contender watches the claim just before its
 //! own. The Go client's `concurrency` recipes use the same keys, so the two interoperate.
 
-use super::budget::Charge;
-use super::call::{Answer, Call};
+use super::budget::Reservation;
+use super::call::{Call, ChargedResponse};
 use super::sink::Sink;
 use super::watch::Watcher;
 use super::{kv, leases, member};
@@ -19,7 +19,7 @@ use crate::api::messages::{
 use crate::api::reply::{Field, Reply};
 use crate::state::entry::Entry;
 use crate::state::rights::{Access, Caller};
-use crate::state::shown::Shown;
+use crate::state::shown::FieldSelection;
 use crate::state::txn::Effect;
 use crate::state::watches::Progress;
 use bytes::Bytes;
@@ -27,7 +27,7 @@ use bytes::Bytes;
 /// The TTL in seconds of the lease that is granted when a Lock or Campaign request specifies none.
 const DEFAULT_TTL: i64 = 60;
 
-pub async fn lock(call: &Call, claim: Claim) -> Result<Answer> {
+pub async fn lock(call: &Call, claim: Claim) -> Result<ChargedResponse> {
     let (revision, LeaderKey { key, .. }) = acquire(call, claim).await?;
     Ok(call.answer(&LockResponse {
         header: call.member.header(revision),
@@ -35,7 +35,7 @@ pub async fn lock(call: &Call, claim: Claim) -> Result<Answer> {
     }))
 }
 
-pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<Answer> {
+pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result<ChargedResponse> {
     kv::delete(
         call,
         DeleteRequest {
@@ -49,7 +49,7 @@ pub async fn unlock(call: &Call, UnlockRequest { key }: UnlockRequest) -> Result
     }))
 }
 
-pub async fn campaign(call: &Call, claim: Claim) -> Result<Answer> {
+pub async fn campaign(call: &Call, claim: Claim) -> Result<ChargedResponse> {
     let (revision, leader) = acquire(call, claim).await?;
     Ok(call.answer(&CampaignResponse {
         header: call.member.header(revision),
@@ -57,25 +57,31 @@ pub async fn campaign(call: &Call, claim: Claim) -> Result<Answer> {
     }))
 }
 
-pub async fn proclaim(call: &Call, Proclamation { leader, value }: Proclamation) -> Result<Answer> {
-    let (revision, is_set) = set(call, &given(leader)?, Some(value)).await?;
+pub async fn proclaim(
+    call: &Call,
+    Proclamation { leader, value }: Proclamation,
+) -> Result<ChargedResponse> {
+    let (revision, is_set) = set(call, &require_leader_key(leader)?, Some(value)).await?;
     Error::new(UNKNOWN, "election: not leader").unless(is_set)?;
     Ok(call.answer(&Done {
         header: call.member.header(revision),
     }))
 }
 
-pub async fn resign(call: &Call, request: Proclamation) -> Result<Answer> {
-    let (revision, _) = set(call, &given(request.leader)?, None).await?;
+pub async fn resign(call: &Call, request: Proclamation) -> Result<ChargedResponse> {
+    let (revision, _) = set(call, &require_leader_key(request.leader)?, None).await?;
     Ok(call.answer(&Done {
         header: call.member.header(revision),
     }))
 }
 
-pub async fn leader(call: &Call, claim: Claim) -> Result<Answer> {
-    let (revision, first) = first_of(call, &claims(&claim.name, order::ASCEND)).await?;
+pub async fn leader(call: &Call, claim: Claim) -> Result<ChargedResponse> {
+    let (revision, first) = first_of(call, &contenders_request(&claim.name, order::ASCEND)).await?;
     let first = first.ok_or(Error::new(UNKNOWN, "election: no leader"))?;
-    Ok(Answer(show(call, revision, &first), Charge::default()))
+    Ok(ChargedResponse(
+        leader_response(call, revision, &first),
+        Reservation::default(),
+    ))
 }
 
 pub async fn observe(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
@@ -84,7 +90,7 @@ pub async fn observe(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
 }
 
 async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
-    let mut oldest = claims(&claim.name, order::ASCEND);
+    let mut oldest = contenders_request(&claim.name, order::ASCEND);
     let mut shown = None;
     loop {
         let (now, first) = match first_of(call, &oldest).await {
@@ -100,7 +106,8 @@ async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
             now
         };
         if let Some(first) = first.filter(|first| shown.as_ref() != Some(first)) {
-            sink.send(show(call, revision, shown.insert(first))).await?;
+            sink.send(leader_response(call, revision, shown.insert(first)))
+                .await?;
         }
         oldest.revision = next_change(call, &[(&oldest.key, &oldest.range_end)], revision).await?;
         oldest.serializable = true;
@@ -108,20 +115,24 @@ async fn show_leaders(call: &Call, claim: Claim, sink: &Sink) -> Result<()> {
 }
 
 /// Builds a `LeaderResponse` for the leader's key, without copying a large value.
-fn show(call: &Call, revision: i64, first: &Entry) -> Reply {
+fn leader_response(call: &Call, revision: i64, first: &Entry) -> Reply {
     let head = call.reply(&Done {
         header: call.member.header(revision),
     });
-    head.with_items(Field::One(2, "kv"), vec![first.clone()], Shown::All)
+    head.with_items(
+        Field::One(2, "kv"),
+        vec![first.clone()],
+        FieldSelection::All,
+    )
 }
 
-fn given(leader: Option<LeaderKey>) -> Result<LeaderKey> {
+fn require_leader_key(leader: Option<LeaderKey>) -> Result<LeaderKey> {
     leader.ok_or(Error::new(UNKNOWN, "\"leader\" field must be provided"))
 }
 
 /// Builds a Range request for the oldest (ascending order) or newest (descending order) contender
 /// key of a lock or election.
-fn claims(name: &[u8], sort_order: i32) -> RangeRequest {
+fn contenders_request(name: &[u8], sort_order: i32) -> RangeRequest {
     let [key, range_end] = [b"/", b"0"].map(|end| [name, end].concat().into());
     RangeRequest {
         key,
@@ -134,7 +145,7 @@ fn claims(name: &[u8], sort_order: i32) -> RangeRequest {
 }
 
 async fn first_of(call: &Call, range: &RangeRequest) -> Result<(i64, Option<Entry>)> {
-    kv::find(call, range)
+    kv::execute_range(call, range)
         .await
         .map(|(revision, mut found, _)| (revision, found.entries.pop()))
 }
@@ -158,7 +169,7 @@ async fn next_change(call: &Call, intervals: &[(&Bytes, &Bytes)], revision: i64)
             watcher.take_due(call, Progress::None).await
         };
         let (due, _) = call.until_interrupted(woken).await?;
-        if let Some(error) = due.refused {
+        if let Some(error) = due.auth_error {
             return Err(error);
         }
         let first = due.queued.iter().find_map(|(_, changes)| changes.first());
@@ -211,9 +222,9 @@ async fn set(call: &Call, own: &LeaderKey, value: Option<Bytes>) -> Result<(i64,
 }
 
 /// A drop guard that removes a contender's key if its call ends without acquiring the lock.
-struct Waiting(Option<(Call, TxnRequest)>);
+struct ContenderGuard(Option<(Call, TxnRequest)>);
 
-impl Drop for Waiting {
+impl Drop for ContenderGuard {
     fn drop(&mut self) {
         if let Some((mut call, txn)) = self.0.take() {
             // Act as the member, because the call may have ended when its user lost permission.
@@ -227,8 +238,8 @@ impl Drop for Waiting {
 ///
 /// The Txn may be applied late. It therefore keeps the key if another call has rewritten it, or if
 /// it has become the oldest, since the client may have acquired the lock in another way.
-fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
-    let RangeRequest { key, range_end, .. } = claims(&own.name, order::NONE);
+fn withdrawal_txn(own: &LeaderKey, written: i64) -> TxnRequest {
+    let RangeRequest { key, range_end, .. } = contenders_request(&own.name, order::NONE);
     let is_oldest = Compare {
         target: target::CREATE,
         result: result::GREATER,
@@ -260,7 +271,7 @@ fn withdrawal(own: &LeaderKey, written: i64) -> TxnRequest {
 }
 
 /// Joins the queue for a lock or election by creating or overwriting the caller's contender key.
-async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
+async fn join_queue(call: Call, claim: Claim) -> Result<(LeaderKey, ContenderGuard)> {
     let Claim {
         name,
         mut lease,
@@ -301,24 +312,24 @@ async fn enter(call: Call, claim: Claim) -> Result<(LeaderKey, Waiting)> {
         rev,
         lease,
     };
-    let waiting = Waiting(Some((call, withdrawal(&own, outcome.revision))));
+    let waiting = ContenderGuard(Some((call, withdrawal_txn(&own, outcome.revision))));
     Ok((own, waiting))
 }
 
 async fn acquire(call: &Call, claim: Claim) -> Result<(i64, LeaderKey)> {
-    let queue = claims(&claim.name, order::NONE);
+    let queue = contenders_request(&claim.name, order::NONE);
     let keys = Interval(&queue.key, &queue.range_end);
     call.check(|state| (state.store.auth.rights(&call.caller)).check_keys(Access::Read, keys))
         .await?;
     // A separate task completes the write even if the client disconnects, and then withdraws the
     // claim.
-    let (own, mut waiting) = tokio::spawn(enter(call.clone(), claim))
+    let (own, mut waiting) = tokio::spawn(join_queue(call.clone(), claim))
         .await
         .map_err(|_| Error::STOPPED)??;
-    let mut newest = claims(&own.name, order::DESCEND);
+    let mut newest = contenders_request(&own.name, order::DESCEND);
     (newest.max_create_revision, newest.limit) = (own.rev, 2);
     loop {
-        let (revision, found, _) = kv::find(call, &newest).await?;
+        let (revision, found, _) = kv::execute_range(call, &newest).await?;
         match &found.entries[..] {
             [first] if first.key() == own.key => {
                 waiting.0 = None;

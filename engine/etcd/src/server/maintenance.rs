@@ -1,6 +1,6 @@
 //! etcd's Maintenance service: alarms, status, hashes and leadership transfer.
 
-use super::call::{Answer, Call};
+use super::call::{Call, ChargedResponse};
 use super::member::{Member, TIMEOUT};
 use crate::api::error::{Error, FAILED_PRECONDITION, Result, UNAVAILABLE, UNIMPLEMENTED};
 use crate::api::interval::Interval;
@@ -9,12 +9,12 @@ use crate::api::messages::{
     MoveLeaderRequest, Revision, StatusResponse, Upgrade, VERSION, action, alarm,
 };
 use crate::state::ids::member_id;
-use crate::state::keys::Steps;
+use crate::state::keys::WorkBudget;
 use quorate_engine::{Fault, Status};
 use std::hash::Hasher;
 
 /// Returns a NOSPACE alarm for this member if the store has reached its quota or the disk is full.
-fn own_alarm(member: &Member) -> Option<Alarm> {
+fn local_nospace_alarm(member: &Member) -> Option<Alarm> {
     let is_full = member.machine.lock().store.bytes() >= member.limits.quota;
     (is_full || member.health().is_disk_full).then_some(Alarm {
         member_id: member.info.id,
@@ -24,11 +24,11 @@ fn own_alarm(member: &Member) -> Option<Alarm> {
 
 pub fn alarms(member: &Member) -> Vec<Alarm> {
     let mut alarms = member.machine.lock().store.cluster.alarms.clone();
-    alarms.extend(own_alarm(member).filter(|own| !alarms.contains(own)));
+    alarms.extend(local_nospace_alarm(member).filter(|own| !alarms.contains(own)));
     alarms
 }
 
-pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
+pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse> {
     let (member, action) = (&call.member, request.action);
     let named = Alarm {
         member_id: request.member_id,
@@ -46,8 +46,9 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
             "only the alarms NOSPACE and CORRUPT can be raised",
         )
         .unless(action == action::DEACTIVATE || is_known)?;
-        Error::NO_SPACE
-            .unless(action == action::ACTIVATE || own_alarm(member) != Some(named.clone()))?;
+        Error::NO_SPACE.unless(
+            action == action::ACTIVATE || local_nospace_alarm(member) != Some(named.clone()),
+        )?;
         call.propose(|command| command.alarm = Some(request))
             .await?;
         listed = Vec::from_iter(
@@ -60,7 +61,7 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<Answer> {
     }))
 }
 
-pub async fn status(call: &Call, _: Empty) -> Result<Answer> {
+pub async fn status(call: &Call, _: Empty) -> Result<ChargedResponse> {
     let (member, status) = (&call.member, call.member.node.status());
     let (header, alarms) = (member.current_header(), alarms(member));
     let alarms = alarms.iter().map(|one| match one.alarm {
@@ -110,13 +111,13 @@ fn errors(status: &Status) -> impl Iterator<Item = String> {
 }
 
 /// Responds with only a header. Used for RPCs that are no-ops here, such as Defragment.
-pub async fn nothing(call: &Call, _: Empty) -> Result<Answer> {
+pub async fn header_only(call: &Call, _: Empty) -> Result<ChargedResponse> {
     Ok(call.answer(&Done {
         header: call.member.current_header(),
     }))
 }
 
-pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer> {
+pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<ChargedResponse> {
     let store = call.member.state().await?.store.clone();
     store.auth.check_root(&call.caller)?;
     let keys = store.keys;
@@ -127,7 +128,7 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
             keys.scan(
                 Interval(&[0], &[0]),
                 hash_revision,
-                &mut Steps(usize::MAX),
+                &mut WorkBudget(usize::MAX),
                 |entry| {
                     bytes.clear();
                     entry.fields().encode(&mut bytes);
@@ -147,7 +148,7 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Answer
 }
 
 /// Raises the cluster's state version. Members cannot be downgraded to an older release afterwards.
-pub async fn upgrade(call: &Call, request: Upgrade) -> Result<Answer> {
+pub async fn upgrade(call: &Call, request: Upgrade) -> Result<ChargedResponse> {
     let member = &call.member;
     let version = u16::try_from(request.version.max(2)).unwrap_or(u16::MAX);
     if member.version() < version
@@ -162,7 +163,7 @@ pub async fn upgrade(call: &Call, request: Upgrade) -> Result<Answer> {
     }))
 }
 
-pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answer> {
+pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<ChargedResponse> {
     let (node, status) = (&call.member.node, call.member.node.status());
     Error::NOT_LEADER.unless(status.leads)?;
     let target = status
@@ -186,5 +187,5 @@ pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Answ
         "another member has won the election. Try again",
     )
     .unless(node.status().leader == Some(target))?;
-    nothing(call, Empty {}).await
+    header_only(call, Empty {}).await
 }

@@ -43,7 +43,7 @@ pub struct Rules {
 }
 
 /// The identity of this member and the cluster settings that it started with.
-pub struct Place {
+pub struct MemberSetup {
     pub info: MemberInfo,
     /// The other members listed in `--initial-cluster`, used to name voters that have never
     /// started.
@@ -54,17 +54,17 @@ pub struct Place {
     /// other members.
     pub is_forced: bool,
     /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
-    pub follows_update: bool,
+    pub has_updated_peer_url: bool,
 }
 
 /// The health and lifecycle state of a member, which decides whether calls are aborted or rejected.
 #[derive(Clone, Copy, Default, PartialEq)]
-pub struct Condition {
+pub struct HealthState {
     /// Whether the member has been without a quorum-backed leader for several seconds.
     pub is_cut_off: bool,
     /// The disk fault that currently prevents this member from following the log, if any. Clients
     /// must then use other members.
-    pub stuck: Option<Fault>,
+    pub blocking_disk_fault: Option<Fault>,
     pub is_stopping: bool,
     /// The latest result of [`Member::lacks_vote`], for streams that wait for it to change.
     pub lacks_vote: bool,
@@ -87,7 +87,7 @@ pub struct Member {
     pub open_peer_port: Option<String>,
     pub is_forced: bool,
     /// Whether this member's peer URL comes from a MemberUpdate RPC instead of its flags.
-    pub follows_update: bool,
+    pub has_updated_peer_url: bool,
     pub tokens: Tokens,
     pub passwords: Passwords,
     pub learners_max: u32,
@@ -95,7 +95,7 @@ pub struct Member {
     /// The cluster ID and the Raft term offset carried over from a restore or import. Set once the
     /// member has caught up and is ready to serve.
     pub cluster: SetOnce<(u64, u64)>,
-    pub condition: watch::Sender<Condition>,
+    pub condition: watch::Sender<HealthState>,
     /// The queue of lease renewals that are waiting to be sent to the leader.
     pub renewals: (
         mpsc::UnboundedSender<Renewal>,
@@ -106,7 +106,7 @@ pub struct Member {
     pub pending_proposals: AtomicU64,
     pub renewal_rounds: AtomicU64,
     /// A semaphore that limits the number of threads running slow reads.
-    pub scans: std::sync::Arc<Semaphore>,
+    pub scan_permits: std::sync::Arc<Semaphore>,
 }
 
 /// Counts a proposal as pending until it completes or its call is dropped.
@@ -148,12 +148,12 @@ impl Member {
         machine: Machine,
         limits: Limits,
         rules: Rules,
-        place: Place,
+        place: MemberSetup,
     ) -> Self {
         let (cluster, condition, leader_changes, failed_proposals, renewal_rounds) =
             Default::default();
         let (renewals, waiting) = mpsc::unbounded_channel();
-        let scans =
+        let scan_permits =
             Semaphore::new(1 + tokio::runtime::Handle::current().metrics().num_workers()).into();
         Self {
             node,
@@ -164,7 +164,7 @@ impl Member {
             initial_members: place.initial_members,
             open_peer_port: place.open_peer_port,
             is_forced: place.is_forced,
-            follows_update: place.follows_update,
+            has_updated_peer_url: place.has_updated_peer_url,
             tokens: rules.tokens,
             passwords: Passwords::new(rules.bcrypt_cost),
             learners_max: rules.learners_max,
@@ -176,7 +176,7 @@ impl Member {
             failed_proposals,
             pending_proposals: AtomicU64::new(0),
             renewal_rounds,
-            scans,
+            scan_permits,
         }
     }
 
@@ -213,12 +213,12 @@ impl Member {
             .lacks_vote(self.info.id, self.node.status().is_voter)
     }
 
-    pub fn condition(&self) -> Condition {
+    pub fn condition(&self) -> HealthState {
         *self.condition.borrow()
     }
 
     /// Locks the state, first waiting for any snapshot that is being loaded.
-    pub async fn loaded(&self) -> MutexGuard<'_, State> {
+    pub async fn lock_when_loaded(&self) -> MutexGuard<'_, State> {
         loop {
             if let state = self.machine.lock()
                 && !state.is_loading()
@@ -231,7 +231,7 @@ impl Member {
 
     /// Locks the state, waiting at most `TIMEOUT` for any snapshot that is being loaded.
     pub async fn state(&self) -> Result<MutexGuard<'_, State>> {
-        let loaded = tokio::time::timeout(TIMEOUT, self.loaded()).await;
+        let loaded = tokio::time::timeout(TIMEOUT, self.lock_when_loaded()).await;
         loaded.map_err(|_| Error::TIMEOUT)
     }
 
@@ -258,7 +258,7 @@ impl Member {
     /// Waits until the local state includes all committed writes, which makes the next read
     /// linearizable.
     pub async fn catch_up(&self) -> Result<()> {
-        let (read, stuck) = (self.node.read(|_| ()), self.condition().stuck);
+        let (read, stuck) = (self.node.read(|_| ()), self.condition().blocking_disk_fault);
         match stuck {
             None => with_timeout(read).await,
             Some(fault) => {
@@ -302,7 +302,7 @@ impl Member {
         only_in_epoch: Option<u32>,
         (version, bytes): (u16, Vec<u8>),
     ) -> Result<Outcome> {
-        let (start, stuck) = (Instant::now(), self.condition().stuck);
+        let (start, stuck) = (Instant::now(), self.condition().blocking_disk_fault);
         // Fail early: the leader would commit the command, but this member would never learn the
         // result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;

@@ -1,7 +1,7 @@
 //! etcd's Cluster service. A membership RPC validates the change and records it in the replicated
 //! roster as a pending change (a *wish*), which the leader carries out in `voters.rs`.
 
-use super::call::{Answer, Call};
+use super::call::{Call, ChargedResponse};
 use super::member::{Member, random_id, with_timeout};
 use crate::api::error::{Error, Result, UNAVAILABLE};
 use crate::api::messages::{
@@ -26,7 +26,7 @@ const POLL: Duration = Duration::from_millis(20);
 const LAG_MAX: u64 = 10_000;
 
 /// Returns the member list according to this member's local state.
-pub fn listed(member: &Member) -> Vec<MemberInfo> {
+pub fn local_member_list(member: &Member) -> Vec<MemberInfo> {
     let mut all = member.membership().list();
     for one in all.iter_mut().filter(|one| one.name.is_empty()) {
         if let Some(initial) = member
@@ -43,26 +43,26 @@ pub fn listed(member: &Member) -> Vec<MemberInfo> {
     all
 }
 
-pub async fn list(call: &Call, request: MemberListRequest) -> Result<Answer> {
+pub async fn list(call: &Call, request: MemberListRequest) -> Result<ChargedResponse> {
     if request.linearizable {
         call.member.catch_up().await?;
     }
     Ok(call.answer(&MemberListResponse {
         header: call.member.header(0),
-        members: listed(&call.member),
+        members: local_member_list(&call.member),
     }))
 }
 
-async fn list_now(call: &Call) -> Result<Answer> {
+async fn list_now(call: &Call) -> Result<ChargedResponse> {
     list(call, MemberListRequest::default()).await
 }
 
 /// Returns the member list, using a linearizable read. Fails if the state version does not support
 /// membership changes.
-async fn current(call: &Call) -> Result<Vec<MemberInfo>> {
+async fn read_current_members(call: &Call) -> Result<Vec<MemberInfo>> {
     call.member.catch_up().await?;
     Error::NEEDS_UPGRADE.unless(call.member.version() >= 2)?;
-    Ok(listed(&call.member))
+    Ok(local_member_list(&call.member))
 }
 
 async fn change(call: &Call, change: RosterChange) -> Result<()> {
@@ -114,7 +114,7 @@ fn check_started<'a>(call: &Call, voters: impl Iterator<Item = &'a MemberInfo>) 
     Error::TOO_FEW_STARTED.unless(!call.member.is_strict || started > has_run.len() / 2)
 }
 
-pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
+pub async fn add(call: &Call, request: MemberAddRequest) -> Result<ChargedResponse> {
     match add_once(call, &request).await {
         // A member that starts early may have announced its URL just before the addition.
         Err(error) if error == Error::URL_EXISTS => add_once(call, &request).await,
@@ -122,9 +122,9 @@ pub async fn add(call: &Call, request: MemberAddRequest) -> Result<Answer> {
     }
 }
 
-async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<Answer> {
+async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<ChargedResponse> {
     let peer_urls = normalize_urls(&request.peer_urls)?;
-    let all = current(call).await?;
+    let all = read_current_members(call).await?;
     let membership = call.member.membership();
     let guest = all.iter().find(|one| {
         membership.phase(one.id) == Phase::Guest
@@ -171,7 +171,7 @@ async fn add_once(call: &Call, request: &MemberAddRequest) -> Result<Answer> {
             name: String::new(),
             ..new
         }),
-        members: listed(&call.member),
+        members: local_member_list(&call.member),
     }))
 }
 
@@ -192,9 +192,12 @@ async fn set_urls(call: &Call, seat: Seat) -> Result<()> {
     change(call, update).await
 }
 
-pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest) -> Result<Answer> {
+pub async fn update(
+    call: &Call,
+    MemberRequest { id, peer_urls }: MemberRequest,
+) -> Result<ChargedResponse> {
     let peer_urls = normalize_urls(&peer_urls)?;
-    let all = current(call).await?;
+    let all = read_current_members(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
     let seat = Seat {
         id,
@@ -206,8 +209,11 @@ pub async fn update(call: &Call, MemberRequest { id, peer_urls }: MemberRequest)
     list_now(call).await
 }
 
-pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Result<Answer> {
-    let all = current(call).await?;
+pub async fn promote(
+    call: &Call,
+    MemberRequest { id, .. }: MemberRequest,
+) -> Result<ChargedResponse> {
+    let all = read_current_members(call).await?;
     let learner = all
         .iter()
         .find(|one| one.id == id)
@@ -226,7 +232,7 @@ pub async fn promote(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Re
     let voters = all.iter().filter(|one| !one.is_learner || one.id == id);
     check_started(call, voters)?;
     check_initial_voters_started(call).await?;
-    let roster = fulfil(call, id, wish::VOTE).await?;
+    let roster = submit_change(call, id, wish::VOTE).await?;
     Error::NO_MEMBER.unless(!roster.removed.contains(&id))?;
     list_now(call).await
 }
@@ -269,21 +275,24 @@ async fn await_returned_vote(call: &Call, id: u64) -> Result<()> {
         .map_err(|_| Error::LEARNER_BEHIND)?
 }
 
-pub async fn remove(call: &Call, MemberRequest { id, .. }: MemberRequest) -> Result<Answer> {
-    let all = current(call).await?;
+pub async fn remove(
+    call: &Call,
+    MemberRequest { id, .. }: MemberRequest,
+) -> Result<ChargedResponse> {
+    let all = read_current_members(call).await?;
     Error::NO_MEMBER.unless(all.iter().any(|one| one.id == id))?;
     let voters = call.member.node.status().voters;
     if node_id_of(id).is_some_and(|id| voters.contains(&id)) {
-        check_staying(call, &all, id).await?;
+        check_remaining_majority(call, &all, id).await?;
     }
-    let roster = fulfil(call, id, wish::LEAVE).await?;
+    let roster = submit_change(call, id, wish::LEAVE).await?;
     Error::UNHEALTHY.unless(roster.removed.contains(&id))?;
     list_now(call).await
 }
 
 /// Checks that a majority of the voters that remain after removing `leaving` is reachable. A member
 /// that is about to become a voter counts if it is reachable.
-async fn check_staying(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<()> {
+async fn check_remaining_majority(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<()> {
     let peers = with_timeout(call.member.node.peers()).await?;
     let roster = call.member.machine.lock().store.roster.clone();
     let staying = peers.iter().filter(|peer| {
@@ -302,7 +311,7 @@ async fn check_staying(call: &Call, all: &[MemberInfo], leaving: u64) -> Result<
 
 /// Records a pending membership change and waits until the leader has processed it. The change
 /// remains pending after a timeout.
-async fn fulfil(call: &Call, id: u64, wish: i32) -> Result<Roster> {
+async fn submit_change(call: &Call, id: u64, wish: i32) -> Result<Roster> {
     assert!(
         matches!(wish, wish::VOTE | wish::LEAVE),
         "only a promotion or a removal is awaited"

@@ -16,7 +16,7 @@ const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The engine metrics that are exported under etcd's names, as
 /// `[engine name, etcd name, type, help]`.
-const RENAMED: [[&str; 4]; 4] = [
+const RENAMED_METRICS: [[&str; 4]; 4] = [
     [
         "quorate_log_sync_seconds",
         "etcd_disk_wal_fsync_duration_seconds",
@@ -185,7 +185,8 @@ fn write_process(text: &mut Text) {
     }
 }
 
-/// Copies the process metrics and the metrics in `RENAMED` from the engine's Prometheus output.
+/// Copies the process metrics and the metrics in `RENAMED_METRICS` from the engine's Prometheus
+/// output.
 fn write_engine(text: &mut Text, page: &str) {
     let starts = ["process_", "# HELP process_", "# TYPE process_"];
     page.lines()
@@ -198,12 +199,12 @@ fn write_engine(text: &mut Text, page: &str) {
             .filter(|line| line.starts_with(&start))
             .for_each(|line| text.line(line));
     }
-    if let Some(days) = certificate_days::left() {
+    if let Some(days) = certificate_days::days_left() {
         text.line(format_args!(
             "quorate_certificate_days{{listener=\"CLIENT\"}} {days}"
         ));
     }
-    for [theirs, ours, kind, help] in RENAMED {
+    for [theirs, ours, kind, help] in RENAMED_METRICS {
         let samples = page.lines().filter_map(|line| line.strip_prefix(theirs));
         for (index, rest) in samples.enumerate() {
             if index == 0 {

@@ -1,6 +1,6 @@
 //! A common interface for writing one response to an HTTP/1 or HTTP/2 connection.
 
-use super::budget::Charge;
+use super::budget::Reservation;
 use crate::api::reply::Reply;
 use bytes::{Buf, Bytes};
 use h2::SendStream;
@@ -20,11 +20,11 @@ const PART_BYTES: usize = 32 << 10;
 /// socket.
 pub struct Chunk {
     bytes: Cursor<Vec<u8>>,
-    _charge: Charge,
+    _charge: Reservation,
 }
 
 impl Chunk {
-    pub fn new(bytes: Vec<u8>, charge: Charge) -> Self {
+    pub fn new(bytes: Vec<u8>, charge: Reservation) -> Self {
         Self {
             bytes: Cursor::new(bytes),
             _charge: charge,
@@ -50,7 +50,7 @@ impl Buf for Chunk {
 /// must be one chunk, however large, because some gateway clients parse each chunk as a message.
 pub struct Message {
     part: Bytes,
-    rest: Reply,
+    unsent: Reply,
     /// A channel that signals each time part of the message has been written, and closes when all
     /// of it has.
     progress: Option<watch::Sender<()>>,
@@ -60,7 +60,7 @@ impl Message {
     pub fn new(mut reply: Reply, progress: Option<watch::Sender<()>>) -> Self {
         Self {
             part: reply.next_chunk(PART_BYTES).into(),
-            rest: reply,
+            unsent: reply,
             progress,
         }
     }
@@ -68,7 +68,7 @@ impl Message {
 
 impl Buf for Message {
     fn remaining(&self) -> usize {
-        self.part.len() + self.rest.bytes()
+        self.part.len() + self.unsent.bytes()
     }
 
     fn chunk(&self) -> &[u8] {
@@ -77,7 +77,7 @@ impl Buf for Message {
 
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
         let filled = self.part.chunks_vectored(slices);
-        if self.rest.is_sent() {
+        if self.unsent.is_sent() {
             return filled;
         }
         // Fill the remaining slices, or a chained buffer would put the bytes that follow this
@@ -88,8 +88,8 @@ impl Buf for Message {
 
     fn advance(&mut self, count: usize) {
         self.part.advance(count);
-        if self.part.is_empty() && !self.rest.is_sent() {
-            self.part = self.rest.next_chunk(PART_BYTES).into();
+        if self.part.is_empty() && !self.unsent.is_sent() {
+            self.part = self.unsent.next_chunk(PART_BYTES).into();
             self.progress.iter().for_each(|to| to.send_replace(()));
         }
     }
@@ -162,7 +162,7 @@ impl Outlet {
 
     /// Queues a whole reply without waiting for flow control. With HTTP/2, `charge` is held until
     /// the bytes are written.
-    pub fn put(&mut self, mut reply: Reply, charge: Charge) {
+    pub fn put(&mut self, mut reply: Reply, charge: Reservation) {
         match self {
             Self::Http1 { messages, .. } => _ = messages.send(Message::new(reply, None)),
             Self::Http2 { .. } => self.put_chunk(Chunk::new(reply.next_chunk(usize::MAX), charge)),
@@ -179,7 +179,7 @@ impl Outlet {
         if let Some(body) = self.stream() {
             let _ = match trailers {
                 Some(trailers) => body.send_trailers(trailers),
-                None => body.send_data(Chunk::new(Vec::new(), Charge::default()), true),
+                None => body.send_data(Chunk::new(Vec::new(), Reservation::default()), true),
             };
         }
     }

@@ -102,7 +102,7 @@ async fn linearizable_read(member: &Member) -> Result<(), String> {
     if !member.cluster.initialized() {
         return Err("this member has not caught up since its start".to_owned());
     }
-    match member.condition().stuck {
+    match member.condition().blocking_disk_fault {
         Some(fault) => Err(fault.to_string()),
         None => member.catch_up().await.map_err(|error| error.to_string()),
     }

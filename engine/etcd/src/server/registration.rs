@@ -24,7 +24,7 @@ const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The reason why a process cannot go on under its member ID.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Departure {
+pub enum ExitReason {
     Removed,
     /// Another process runs under the same ID.
     Duplicate,
@@ -45,7 +45,7 @@ pub async fn catch_up(member: &Member) {
 
 /// Announces a member that has caught up, and marks it ready to serve. `has_served` says whether
 /// its data directory has served clients before.
-pub async fn maintain(member: &Member, has_served: bool) -> Departure {
+pub async fn maintain(member: &Member, has_served: bool) -> ExitReason {
     if let Tokens::Simple(ttl) = member.tokens {
         member.machine.lock().sessions.begin(ttl);
     }
@@ -58,7 +58,7 @@ pub async fn maintain(member: &Member, has_served: bool) -> Departure {
         // A removed voter keeps running, because the quorum may need it to commit its removal.
         if !is_voter
             && is_check_due
-            && let Some(departure) = departure(member, &membership, has_served)
+            && let Some(departure) = exit_reason(member, &membership, has_served)
         {
             return departure;
         }
@@ -68,11 +68,11 @@ pub async fn maintain(member: &Member, has_served: bool) -> Departure {
                 if contested_since.get_or_insert_with(Instant::now).elapsed()
                     > DUPLICATE_TIMEOUT =>
             {
-                return Departure::Duplicate;
+                return ExitReason::Duplicate;
             }
             Ok(true) => {}
             Err(_) => contested_since = None,
-            Ok(false) if is_new && !is_voter && is_stranger(&member.info, &membership) => {
+            Ok(false) if is_new && !is_voter && shares_only_name(&member.info, &membership) => {
                 contested_since = None;
                 if round.is_multiple_of(50) {
                     warn_of_other_url(&member.info);
@@ -115,7 +115,7 @@ fn update_readiness(member: &Member, listed_since: Instant) {
 }
 
 /// Returns why a member without a vote must leave, if it must.
-fn departure(member: &Member, membership: &Membership, has_served: bool) -> Option<Departure> {
+fn exit_reason(member: &Member, membership: &Membership, has_served: bool) -> Option<ExitReason> {
     let own = &member.info;
     let has_other_entry = || {
         let is_own = |entry: &MemberInfo| {
@@ -127,9 +127,9 @@ fn departure(member: &Member, membership: &Membership, has_served: bool) -> Opti
         membership.list().iter().any(is_own)
     };
     match membership.phase(own.id) {
-        Phase::Removed if has_served || member.cluster.initialized() => Some(Departure::Removed),
-        Phase::Removed | Phase::Guest if has_other_entry() => Some(Departure::ListedUnderOtherId),
-        Phase::Removed => Some(Departure::Removed),
+        Phase::Removed if has_served || member.cluster.initialized() => Some(ExitReason::Removed),
+        Phase::Removed | Phase::Guest if has_other_entry() => Some(ExitReason::ListedUnderOtherId),
+        Phase::Removed => Some(ExitReason::Removed),
         _ => None,
     }
 }
@@ -143,7 +143,7 @@ pub fn has_peer_url(entry: &MemberInfo, peer_url: &str) -> bool {
 
 /// Returns whether a new data directory has only its name in common with the listed member. It
 /// must not take that member's place, which may just be restarting, unless the operator says so.
-fn is_stranger(own: &MemberInfo, membership: &Membership) -> bool {
+fn shares_only_name(own: &MemberInfo, membership: &Membership) -> bool {
     let is_elsewhere = |entry: &MemberInfo| {
         entry.id == own.id && !entry.name.is_empty() && !has_peer_url(entry, &own.peer_urls[0])
     };
@@ -193,7 +193,7 @@ async fn announce(member: &Member, is_voter: bool, phase: Phase, round: u64) -> 
         member: Some(own),
         // etcdctl would pad an ID of fewer than 16 digits with spaces.
         cluster_id: random_id().unsigned_abs() | 1 << 62,
-        follows_update: member.follows_update,
+        follows_update: member.has_updated_peer_url,
     };
     let proposal = member.propose(|command| command.announce = Some(announcement.into()));
     proposal.await.map(drop)
@@ -208,7 +208,11 @@ async fn is_alone_if_forced(member: &Member) -> bool {
     if !member.is_forced || member.version() < 2 {
         return true;
     }
-    let mut others = Vec::from_iter(super::members::listed(member).iter().map(|one| one.id));
+    let mut others = Vec::from_iter(
+        super::members::local_member_list(member)
+            .iter()
+            .map(|one| one.id),
+    );
     {
         let state = member.machine.lock();
         let is_open = |id: &&u64| !state.store.roster.removed.contains(id);

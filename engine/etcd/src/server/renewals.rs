@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 
 /// The maximum latency at which the leader's response about a lease is still used. Slower requests
 /// are retried, because clients count the TTL from when they receive it.
-const FRESH: Duration = Duration::from_secs(1);
+const RESPONSE_AGE_MAX: Duration = Duration::from_secs(1);
 /// The maximum number of leases in one [`renew`] call.
 pub const LEASES_MAX: usize = 1024;
 /// The maximum number of leases in one request to the leader. Each takes up to 10 bytes, and the
@@ -23,7 +23,7 @@ const QUESTION_LEASES_MAX: usize = 3 * LEASES_MAX;
 /// The number of worker tasks that send renewal batches to the leader concurrently.
 pub const WORKERS: usize = 3;
 /// The number of concurrent requests per worker when the leader does not support batched renewals.
-const SINGLE_QUESTIONS: usize = 64;
+const UNBATCHED_REQUESTS_MAX: usize = 64;
 
 /// Renews `leases` at the leader. Returns a response header and each lease's TTL, which is 0 if it
 /// has expired.
@@ -92,7 +92,10 @@ async fn renew_all(member: &Member, renewals: Vec<i64>) -> Result<(Option<Header
     });
     Ok((
         header,
-        single.buffered(SINGLE_QUESTIONS).try_collect().await?,
+        single
+            .buffered(UNBATCHED_REQUESTS_MAX)
+            .try_collect()
+            .await?,
     ))
 }
 
@@ -105,7 +108,7 @@ pub async fn ask<R: Message>(member: &Member, question: &Question) -> Result<(Op
     while start.elapsed() < TIMEOUT {
         let (sent, header) = (Instant::now(), member.current_header());
         let response = with_timeout(member.node.ask_leader(question.encode_to_vec())).await?;
-        if sent.elapsed() < FRESH {
+        if sent.elapsed() < RESPONSE_AGE_MAX {
             return Ok((header, R::decode(&*response)?));
         }
     }

@@ -40,7 +40,7 @@ fn bounds() -> impl Iterator<Item = Duration> {
 }
 
 impl Link {
-    fn note(&mut self, time: Duration) {
+    fn record_round_trip(&mut self, time: Duration) {
         for (bucket, bound) in self.buckets.iter_mut().zip(bounds()) {
             *bucket += u64::from(time <= bound);
         }
@@ -58,7 +58,7 @@ pub async fn measure(member: Arc<Member>) {
 }
 
 async fn measure_once(member: &Member) {
-    let mut others = members::listed(member);
+    let mut others = members::local_member_list(member);
     // An added member has no name until it starts.
     others.retain(|one| one.id != member.info.id && !one.name.is_empty());
     let connects = others.iter().map(|one| {
@@ -70,7 +70,7 @@ async fn measure_once(member: &Member) {
     let times = join_all(connects).await;
     let heard = match others.is_empty() {
         true => None,
-        false => heard_as_leader(member).await,
+        false => fetching_member_ids(member).await,
     };
     let mut links = LINKS.lock();
     links.retain(|id, _| others.iter().any(|one| one.id == *id));
@@ -80,14 +80,14 @@ async fn measure_once(member: &Member) {
         link.is_active = time.is_some() && !is_silent;
         link.failures += u64::from(!link.is_active);
         if let Some(time) = time {
-            link.note(time);
+            link.record_round_trip(time);
         }
     }
 }
 
 /// Returns the IDs of the members that are fetching from this leader, or `None` if this member is
 /// not the leader. This detects hung members, which still accept TCP connections.
-async fn heard_as_leader(member: &Member) -> Option<Vec<u64>> {
+async fn fetching_member_ids(member: &Member) -> Option<Vec<u64>> {
     if !member.node.status().leads {
         return None;
     }

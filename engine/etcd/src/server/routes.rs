@@ -9,7 +9,7 @@ use super::member::Member;
 use super::outlet::Outlet;
 use super::pages;
 use super::sink::{Page, Sink};
-use super::source::{Inlet, Source};
+use super::source::{RequestBody, Source};
 use super::table::{self, ROUTES};
 use crate::api::error::{Error, NOT_FOUND, PERMISSION_DENIED, Result, UNIMPLEMENTED};
 use crate::api::framing::{Format, Framer, timeout_of};
@@ -85,7 +85,7 @@ struct RpcRequest {
     token: Option<HeaderValue>,
 }
 
-fn classify(connection: &Connection, request: &Request<Inlet>) -> RequestKind {
+fn classify(connection: &Connection, request: &Request<RequestBody>) -> RequestKind {
     let (path, headers, apis) = (request.uri().path(), request.headers(), connection.apis);
     let is_grpc = request.version() == Version::HTTP_2
         && (headers.get(CONTENT_TYPE))
@@ -142,7 +142,7 @@ fn classify(connection: &Connection, request: &Request<Inlet>) -> RequestKind {
 /// a pending call does not keep them in memory.
 pub fn serve(
     connection: &Connection,
-    request: Request<Inlet>,
+    request: Request<RequestBody>,
     outlet: Outlet,
 ) -> impl Future<Output = ()> + Send {
     connection.is_used.store(true, Ordering::Relaxed);
@@ -174,12 +174,12 @@ pub fn serve(
                     biased;
                     result = run(&mut call, &order, &source, &sink) => result,
                     error = source.buffer() => Err(error),
-                    () = sink.left() => return,
+                    () = sink.client_disconnected() => return,
                     () = expiry(order.timeout) => Err(Error::DEADLINE),
                 };
                 call_metrics.end(&result);
                 sink.finish(result.err().as_ref());
-                source.into_inlet()
+                source.into_body()
             }
             RequestKind::Page(uri) => {
                 // Nothing would read a body that arrives meanwhile.
@@ -188,10 +188,11 @@ pub fn serve(
                     Ok(place) => sink.hold(place),
                     Err(error) => return sink.finish(Some(&error)),
                 }
-                return sink.show(Box::pin(pages::serve(Some(&connection.member), &uri)).await);
+                return sink
+                    .send_page(Box::pin(pages::serve(Some(&connection.member), &uri)).await);
             }
             RequestKind::WrongMethod => {
-                sink.show(Page {
+                sink.send_page(Page {
                     status: 405,
                     content_type: "text/plain",
                     text: "use POST\n".to_owned(),

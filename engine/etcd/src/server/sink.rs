@@ -1,7 +1,7 @@
 //! Sends the responses of one call in gRPC or JSON, encoding them only as fast as the client reads.
 
-use super::budget::{Account, Charge, FREE_BYTES, STALL};
-use super::call::Answer;
+use super::budget::{Account, Reservation, SOCKET_STALL_TIMEOUT, UNACCOUNTED_BYTES_MAX};
+use super::call::ChargedResponse;
 use super::outlet::{Chunk, Head, Message, Outlet};
 use crate::api::error::{Error, Result};
 use crate::api::framing::Format;
@@ -60,14 +60,14 @@ fn in_json(error: &Error) -> serde_json::Value {
     json!({ "code": error.code, "message": error.text })
 }
 
-/// The sending half of a call. It is shared within one task by the RPC handler and [`Self::left`],
-/// which detects disconnects.
+/// The sending half of a call. It is shared within one task by the RPC handler and
+/// [`Self::client_disconnected`], which detects disconnects.
 pub struct Sink {
     outlet: Mutex<Outlet>,
     account: Arc<Account>,
     format: Format,
     /// The call's slot in the concurrency limit, held until the response has been sent.
-    place: Mutex<Charge>,
+    concurrency_slot: Mutex<Reservation>,
     /// Whether the stream may wait indefinitely for its client to read.
     waits_forever: AtomicBool,
     /// Whether a message has been only partially sent.
@@ -76,19 +76,19 @@ pub struct Sink {
 
 impl Sink {
     pub fn new(outlet: Outlet, account: Arc<Account>, format: Format) -> Self {
-        let (place, waits_forever, is_inside_message) = Default::default();
+        let (concurrency_slot, waits_forever, is_inside_message) = Default::default();
         Self {
             outlet: Mutex::new(outlet),
             account,
             format,
-            place,
+            concurrency_slot,
             waits_forever,
             is_inside_message,
         }
     }
 
-    pub fn hold(&self, place: Charge) {
-        *self.place.lock() = place;
+    pub fn hold(&self, place: Reservation) {
+        *self.concurrency_slot.lock() = place;
     }
 
     fn head(&self, length: Option<usize>) -> Head {
@@ -108,34 +108,34 @@ impl Sink {
     }
 
     pub async fn send(&self, reply: Reply) -> Result<()> {
-        self.send_listed(reply, &Charge::default()).await
+        self.send_listed(reply, &Reservation::default()).await
     }
 
     /// Sends one message of a stream. `lists` is the memory reservation for the message's result
     /// lists.
-    pub async fn send_listed(&self, reply: Reply, lists: &Charge) -> Result<()> {
+    pub async fn send_listed(&self, reply: Reply, lists: &Reservation) -> Result<()> {
         self.write(reply.framed(true)?, lists).await
     }
 
     /// Sends the response to a unary call.
-    pub async fn respond(&self, Answer(reply, lists): Answer) -> Result<()> {
+    pub async fn respond(&self, ChargedResponse(reply, lists): ChargedResponse) -> Result<()> {
         let reply = reply.framed(false)?;
-        if reply.bytes() > FREE_BYTES {
+        if reply.bytes() > UNACCOUNTED_BYTES_MAX {
             self.open(false);
             return Box::pin(self.write(reply, &lists)).await;
         }
         let mut outlet = self.outlet.lock();
         outlet.begin(self.head(Some(reply.bytes())));
-        outlet.put(reply, std::mem::take(&mut self.place.lock()));
+        outlet.put(reply, std::mem::take(&mut self.concurrency_slot.lock()));
         Ok(())
     }
 
     /// Sends `page` as the complete HTTP response.
-    pub fn show(&self, page: Page) {
+    pub fn send_page(&self, page: Page) {
         let mut outlet = self.outlet.lock();
         outlet.begin(head(page.status, page.content_type, Some(page.text.len())));
         let text = Reply::raw(self.format, page.text.into_bytes());
-        outlet.put(text, std::mem::take(&mut self.place.lock()));
+        outlet.put(text, std::mem::take(&mut self.concurrency_slot.lock()));
         outlet.end(None);
     }
 
@@ -149,7 +149,7 @@ impl Sink {
                 self.outlet.lock().begin(head);
             }
             (Format::Json, None) => self.outlet.lock().end(None),
-            (Format::Json, Some(error)) if !has_begun => self.show(Page {
+            (Format::Json, Some(error)) if !has_begun => self.send_page(Page {
                 status: error.http_status(),
                 content_type: "application/json",
                 text: in_json(error).to_string(),
@@ -164,14 +164,14 @@ impl Sink {
             (Format::Json, Some(error)) => {
                 let line = format!("{}\n", json!({ "error": in_json(error) }));
                 let mut outlet = self.outlet.lock();
-                outlet.put(Reply::raw(self.format, line.into()), Charge::default());
+                outlet.put(Reply::raw(self.format, line.into()), Reservation::default());
                 outlet.end(None);
             }
         }
     }
 
     /// Waits until the client disconnects or cancels the call.
-    pub async fn left(&self) {
+    pub async fn client_disconnected(&self) {
         let messages = self.outlet.lock().messages();
         match messages {
             Some(messages) => Box::pin(messages.closed()).await,
@@ -179,12 +179,13 @@ impl Sink {
         }
     }
 
-    async fn write(&self, mut reply: Reply, lists: &Charge) -> Result<()> {
+    async fn write(&self, mut reply: Reply, lists: &Reservation) -> Result<()> {
         let messages = self.outlet.lock().messages();
         if let Some(messages) = messages {
             let (progress, mut parts) = watch::channel(());
             // A small message is sent in full, even if the call ends meanwhile.
-            (self.is_inside_message).store(reply.bytes() > FREE_BYTES, Ordering::Relaxed);
+            (self.is_inside_message)
+                .store(reply.bytes() > UNACCOUNTED_BYTES_MAX, Ordering::Relaxed);
             let _ = messages.send(Message::new(reply, Some(progress)));
             while self.wait(Box::pin(parts.changed()), lists).await?.is_ok() {}
         } else {
@@ -203,7 +204,7 @@ impl Sink {
 
     /// Waits for the client to read more of the response. Fails if a stalled client times out or
     /// holds memory that other calls need.
-    async fn wait<T>(&self, progress: impl Future<Output = T>, lists: &Charge) -> Result<T> {
+    async fn wait<T>(&self, progress: impl Future<Output = T>, lists: &Reservation) -> Result<T> {
         let waits_forever = self.waits_forever.load(Ordering::Relaxed);
         if waits_forever && lists.amount() == 0 {
             return Ok(progress.await);
@@ -214,7 +215,7 @@ impl Sink {
                 return Ok(result);
             }
             waited += SLOW_READER_TIMEOUT;
-            if lists.is_wanted() || !waits_forever && waited >= 2 * STALL {
+            if lists.has_waiters() || !waits_forever && waited >= 2 * SOCKET_STALL_TIMEOUT {
                 self.account.hit(Limit::SlowCall);
                 return Err(Error::TIMEOUT);
             }

@@ -33,7 +33,7 @@ struct Buffered {
     received: BytesMut,
     /// The number of bytes at the start of `received` that may be passed to `h2`. Exceeds the
     /// buffer's length while a frame is still arriving.
-    checked: usize,
+    checked_bytes: usize,
     has_request: bool,
     unsent: BytesMut,
 }
@@ -56,7 +56,7 @@ impl Buffered {
     /// Scans newly received frames and rewrites their `:authority` header. A HEADERS frame is held
     /// back until it is complete.
     fn check_frames(&mut self) {
-        let (mut from, mut to) = (self.checked, self.checked);
+        let (mut from, mut to) = (self.checked_bytes, self.checked_bytes);
         let bytes = &mut self.received;
         while let Some(head) = bytes.get(from..).and_then(<[u8]>::first_chunk) {
             let (length, is_headers) = authority::frame_of(head);
@@ -78,7 +78,7 @@ impl Buffered {
             bytes.copy_within(from.min(end).., from.min(end) - saved);
             bytes.truncate(end - saved);
         }
-        self.checked = to;
+        self.checked_bytes = to;
     }
 
     fn poll_send(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -105,7 +105,7 @@ impl Socket {
         let mut buffered = Buffered {
             stream,
             received: BytesMut::with_capacity(READ_BYTES),
-            checked: PREFACE.len(),
+            checked_bytes: PREFACE.len(),
             has_request: false,
             unsent: BytesMut::new(),
         };
@@ -137,11 +137,14 @@ impl AsyncRead for Socket {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let own = &mut *self.0.lock();
-        while own.checked.min(own.received.len()) == 0 && ready!(own.poll_receive(cx))? > 0 {}
-        let length = own.checked.min(own.received.len()).min(into.remaining());
+        while own.checked_bytes.min(own.received.len()) == 0 && ready!(own.poll_receive(cx))? > 0 {}
+        let length = own
+            .checked_bytes
+            .min(own.received.len())
+            .min(into.remaining());
         into.put_slice(&own.received[..length]);
         own.received.advance(length);
-        own.checked -= length;
+        own.checked_bytes -= length;
         Poll::Ready(Ok(()))
     }
 }

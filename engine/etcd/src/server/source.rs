@@ -1,7 +1,7 @@
 //! Receives the request messages of one call, and charges buffered bytes to the connection's
 //! budget.
 
-use super::budget::{Account, Charge, FREE_BYTES, Pool, STALL};
+use super::budget::{Account, Pool, Reservation, SOCKET_STALL_TIMEOUT, UNACCOUNTED_BYTES_MAX};
 use crate::api::error::{Error, INTERNAL, Result};
 use crate::api::framing::Framer;
 use crate::limit_hits::Limit;
@@ -16,16 +16,16 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::time::{Sleep, sleep, timeout};
 
-/// How long [`Inlet::discard`] waits for the end of a request.
+/// How long [`RequestBody::discard`] waits for the end of a request.
 const DISCARD_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The body of an HTTP/1 or HTTP/2 request.
-pub enum Inlet {
+pub enum RequestBody {
     Http1(Incoming),
     Http2(RecvStream),
 }
 
-impl Inlet {
+impl RequestBody {
     /// Reads and discards the rest of an HTTP/2 request body.
     ///
     /// Dropping a stream before the end of its request resets it. Some clients, such as curl 7.88,
@@ -51,12 +51,12 @@ impl Inlet {
 }
 
 struct Reading {
-    inlet: Inlet,
+    inlet: RequestBody,
     has_ended: bool,
     framer: Framer,
     account: Arc<Account>,
     pool: Pool,
-    charge: Charge,
+    charge: Reservation,
     /// The size of the most recently returned message, which stays charged to the budget until the
     /// next one is requested.
     in_use: usize,
@@ -72,11 +72,11 @@ impl Reading {
     fn poll_receive(&mut self, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let broken = |error: &dyn std::error::Error| Error::new(INTERNAL, error);
         let data = match &mut self.inlet {
-            Inlet::Http1(body) => ready!(Pin::new(body).poll_frame(cx))
+            RequestBody::Http1(body) => ready!(Pin::new(body).poll_frame(cx))
                 .transpose()
                 .map_err(|error| broken(&error))?
                 .map(|frame| frame.into_data().unwrap_or_default()),
-            Inlet::Http2(body) => {
+            RequestBody::Http2(body) => {
                 (ready!(body.poll_data(cx)).transpose()).map_err(|error| broken(&error))?
             }
         };
@@ -87,10 +87,10 @@ impl Reading {
 
     fn count(&mut self) -> Result<()> {
         let bytes = self.framer.buffered() + self.in_use;
-        if bytes <= self.charge.amount().max(FREE_BYTES) {
+        if bytes <= self.charge.amount().max(UNACCOUNTED_BYTES_MAX) {
             self.charge.shrink_to(bytes);
         } else {
-            self.charge = Charge::default();
+            self.charge = Reservation::default();
             self.charge = self.account.try_take(self.pool, bytes)?;
         }
         Ok(())
@@ -106,7 +106,7 @@ impl Reading {
     /// Buffers all available HTTP/2 data, which the stream's flow control window bounds. Becomes
     /// ready only on error.
     fn poll_buffer(&mut self, cx: &mut Context<'_>) -> Poll<Error> {
-        while !self.has_ended && matches!(self.inlet, Inlet::Http2(_)) {
+        while !self.has_ended && matches!(self.inlet, RequestBody::Http2(_)) {
             if let Err(error) = ready!(self.poll_receive(cx)) {
                 return Poll::Ready(error);
             }
@@ -129,12 +129,14 @@ impl Reading {
             }
         }
         // All whole messages are read, so the client may send more.
-        if let Inlet::Http2(body) = &mut self.inlet {
+        if let RequestBody::Http2(body) = &mut self.inlet {
             let window = body.flow_control();
             let _ = window.release_capacity(window.used_capacity());
         }
         if is_due || self.framer.buffered() > 0 {
-            let deadline = self.deadline.get_or_insert_with(|| Box::pin(sleep(STALL)));
+            let deadline = self
+                .deadline
+                .get_or_insert_with(|| Box::pin(sleep(SOCKET_STALL_TIMEOUT)));
             ready!(deadline.as_mut().poll(cx));
             self.account.hit(Limit::SlowRequest);
             return Poll::Ready(Err(Error::TIMEOUT));
@@ -145,26 +147,26 @@ impl Reading {
 
 impl Source {
     /// Creates a source whose buffered request bytes are charged to `pool`.
-    pub fn new(inlet: Inlet, framer: Framer, account: Arc<Account>, pool: Pool) -> Self {
+    pub fn new(inlet: RequestBody, framer: Framer, account: Arc<Account>, pool: Pool) -> Self {
         Self(Mutex::new(Reading {
             inlet,
             has_ended: false,
             framer,
             account,
             pool,
-            charge: Charge::default(),
+            charge: Reservation::default(),
             in_use: 0,
             deadline: None,
         }))
     }
 
     /// Releases the buffered bytes, and returns the unread part of the request body.
-    pub fn into_inlet(self) -> Inlet {
+    pub fn into_body(self) -> RequestBody {
         self.0.into_inner().inlet
     }
 
     /// Reads the only request message of a call. An empty body yields an empty message.
-    pub async fn single(&self) -> Result<Bytes> {
+    pub async fn read_single_message(&self) -> Result<Bytes> {
         let message = poll_fn(|cx| self.0.lock().poll_next(cx, true)).await?;
         Ok(message.unwrap_or_default())
     }

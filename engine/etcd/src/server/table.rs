@@ -7,7 +7,7 @@ use super::call::Call;
 use super::sink::Sink;
 use super::source::Source;
 use super::{auth, backups, health, kv, leases, locks, maintenance, members, watch};
-use crate::api::checks::check_shape;
+use crate::api::checks::check_txn_size;
 use crate::api::error::Result;
 use crate::api::framing::Format;
 use foldhash::HashMap;
@@ -47,7 +47,7 @@ macro_rules! unary {
             pools: [Pool::$pool, Pool::Requests],
             serve: |call, source, sink| {
                 Box::pin(async move {
-                    let request = source.single().await?;
+                    let request = source.read_single_message().await?;
                     (call.format == Format::Grpc)
                         .then_some(&*request)
                         .map_or(Ok(()), $check)?;
@@ -67,7 +67,7 @@ macro_rules! server_stream {
             pools: [Pool::$pool, Pool::Backlog],
             serve: |call, source, sink| {
                 Box::pin(async move {
-                    let request = call.format.decode(source.single().await?)?;
+                    let request = call.format.decode(source.read_single_message().await?)?;
                     sink.open($waits_forever);
                     $serve(call, request, sink).await
                 })
@@ -105,7 +105,7 @@ routes! {
         "Range" ["kv/range"] Keys unary!(kv::range);
         "Put" ["kv/put"] Keys unary!(kv::put);
         "DeleteRange" ["kv/deleterange"] Keys unary!(kv::delete);
-        "Txn" ["kv/txn"] KeysIfAny unary!(kv::txn, Calls, check_shape);
+        "Txn" ["kv/txn"] KeysIfAny unary!(kv::txn, Calls, check_txn_size);
         "Compact" ["kv/compaction"] Root unary!(kv::compact);
         "RangeStream" [] Keys server_stream!(kv::range_stream, Streams, waits_forever: false);
     }
@@ -130,7 +130,7 @@ routes! {
     "etcdserverpb.Maintenance" {
         "Status" ["maintenance/status"] Login unary!(maintenance::status);
         "Alarm" ["maintenance/alarm"] Login unary!(maintenance::alarm);
-        "Defragment" ["maintenance/defragment"] Root unary!(maintenance::nothing);
+        "Defragment" ["maintenance/defragment"] Root unary!(maintenance::header_only);
         "Hash" ["maintenance/hash"] Root unary!(maintenance::hash);
         "HashKV" ["maintenance/hashkv"] Root unary!(maintenance::hash);
         "MoveLeader" ["maintenance/transfer-leadership"] Root unary!(maintenance::move_leader);

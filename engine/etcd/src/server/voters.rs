@@ -65,7 +65,7 @@ impl Leadership {
             .retain(|id, _| membership.phase(*id) == Phase::Leaving);
         self.invited_at
             .retain(|_, at| at.elapsed() < INVITATION_INTERVAL);
-        for id in membership.unsettled() {
+        for id in membership.members_needing_action() {
             if let Ok(Err(error)) = timeout(STEP_TIMEOUT, self.advance(member, id)).await {
                 tracing::debug!(%error, "the membership change for member {id:x} cannot proceed \
                                          yet");

@@ -2,7 +2,7 @@
 //! stream.
 
 use super::admission::{Requirement, check_token_again};
-use super::budget::{Charge, Pool};
+use super::budget::{Pool, Reservation};
 use super::call::Call;
 use super::sink::Sink;
 use super::source::Source;
@@ -11,13 +11,13 @@ use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, WatchRequest, WatchResponse};
 use crate::api::reply::Field;
 use crate::state::auth::Auth;
-use crate::state::catch_up::{QUICK_STEPS, Watch};
+use crate::state::catch_up::{INLINE_STEPS_MAX, Watch};
 use crate::state::history::Change;
-use crate::state::keys::Steps;
+use crate::state::keys::WorkBudget;
 use crate::state::machine::{Machine, State};
 use crate::state::rights::Access;
 use crate::state::shown::AsEvent;
-use crate::state::watches::{Due, Progress};
+use crate::state::watches::{PendingResponses, Progress};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +48,7 @@ impl Watcher {
         let machine = call.member.machine.clone();
         let ((number, wake), checked) = {
             let mut state = machine.lock();
-            (state.watches.open(), state.store.auth.stamp())
+            (state.watches.open(), state.store.auth.change_stamp())
         };
         Self {
             machine,
@@ -78,32 +78,37 @@ impl Watcher {
     ///
     /// Events for a lagging watch are read from the history before returning, so that a stalled
     /// client does not pin a snapshot of the keys.
-    pub async fn take_due(&self, call: &Call, progress: Progress) -> Result<(Due, Charge)> {
+    pub async fn take_due(
+        &self,
+        call: &Call,
+        progress: Progress,
+    ) -> Result<(PendingResponses, Reservation)> {
         let mut due = {
-            let State { store, watches, .. } = &mut *call.member.loaded().await;
-            let stamp = store.auth.stamp();
+            let State { store, watches, .. } = &mut *call.member.lock_when_loaded().await;
+            let stamp = store.auth.change_stamp();
             if std::mem::replace(&mut *self.checked.lock(), stamp) != stamp {
                 let mut all = watches.intervals(self.number);
-                let refused = all.find_map(|keys| check_permission(call, &store.auth, keys).err());
-                if refused.is_some() {
-                    let due = Due {
-                        refused,
-                        ..Due::default()
+                let auth_error =
+                    all.find_map(|keys| check_permission(call, &store.auth, keys).err());
+                if auth_error.is_some() {
+                    let due = PendingResponses {
+                        auth_error,
+                        ..PendingResponses::default()
                     };
-                    return Ok((due, Charge::default()));
+                    return Ok((due, Reservation::default()));
                 }
             }
             watches.take_due(self.number, &store.keys, progress)
         };
-        let Some(span) = due.span.take() else {
-            return Ok((due, Charge::default()));
+        let Some(span) = due.history_read.take() else {
+            return Ok((due, Reservation::default()));
         };
         let watch = Arc::clone(&span.watch);
-        let ((changes, behind), charge) = match span.read(&mut Steps(QUICK_STEPS)) {
-            Some(read) => (read, Charge::default()),
+        let ((changes, behind), charge) = match span.read(&mut WorkBudget(INLINE_STEPS_MAX)) {
+            Some(read) => (read, Reservation::default()),
             None => {
                 let read = move || {
-                    let read = span.read(&mut Steps(usize::MAX)).expect("no limit");
+                    let read = span.read(&mut WorkBudget(usize::MAX)).expect("no limit");
                     let bytes = size_of_val(&read.0[..]);
                     (read, bytes)
                 };
@@ -158,7 +163,7 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
             }
         };
         let (due, lists) = watcher.take_due(call, progress).await?;
-        if let Some(cause) = &due.refused {
+        if let Some(cause) = &due.auth_error {
             return ask_to_resume(call, &watcher, sink, cause).await;
         }
         let sent = async {
@@ -170,7 +175,7 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
         tokio::select! {
             biased;
             result = sent => result?,
-            error = too_much_is_compacted(call, &due) => return Err(error),
+            error = fail_on_compacted_backlog(call, &due) => return Err(error),
         }
         drop((due.queued, lists));
         if let Some((id, compact_revision)) = due.compacted {
@@ -195,11 +200,11 @@ pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
 /// revision, and reports those that are denied.
 async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Error) -> Result<()> {
     let reached = {
-        let State { store, watches, .. } = &*call.member.loaded().await;
+        let State { store, watches, .. } = &*call.member.lock_when_loaded().await;
         let may_resume = |(watch, _): &(&Watch, i64)| {
             check_permission(call, &store.auth, watch.interval()) != Err(Error::DENIED)
         };
-        let all = watches.reached(watcher.number, store.keys.revision);
+        let all = watches.delivered_revisions(watcher.number, store.keys.revision);
         let all = all.filter(may_resume);
         Vec::from_iter(all.map(|(watch, revision)| (watch.0.watch_id, revision)))
     };
@@ -215,7 +220,7 @@ async fn ask_to_resume(call: &Call, watcher: &Watcher, sink: &Sink, cause: &Erro
 ///
 /// Events share memory with the history, so they are charged to the connection only after
 /// compaction.
-async fn too_much_is_compacted(call: &Call, due: &Due) -> Error {
+async fn fail_on_compacted_backlog(call: &Call, due: &PendingResponses) -> Error {
     let events = || due.queued.iter().flat_map(|(_, changes)| changes);
     let mut first = None;
     while first.is_none_or(|first| first > call.member.machine.lock().store.keys.compacted) {
@@ -241,7 +246,7 @@ async fn handle_request(
         let (id, revision) = match allowed.await.and_then(|()| watcher.create(call, create)) {
             Ok((id, revision)) => (id.map_err(str::to_owned), revision),
             Err(error) => (
-                Err(error.in_full()),
+                Err(error.to_go_grpc_string()),
                 watcher.machine.lock().store.keys.revision,
             ),
         };
@@ -278,7 +283,7 @@ async fn send_events(
     call: &Call,
     watch: &Watch,
     mut changes: &[Change],
-    (sink, lists): (&Sink, &Charge),
+    (sink, lists): (&Sink, &Reservation),
 ) -> Result<()> {
     let is_one_revision =
         |one: &Change, other: &Change| one.new.mod_revision() == other.new.mod_revision();
@@ -300,7 +305,7 @@ async fn send_events(
         let (head, events) = (call.reply(&head), part.to_vec());
         let encode = move || Ok(head.with_items(Field::Many(11, "events"), events, AsEvent));
         let reply = match part.len() {
-            ..=QUICK_STEPS => encode()?,
+            ..=INLINE_STEPS_MAX => encode()?,
             _ => call.scan(0, encode).await?.0,
         };
         sink.send_listed(reply, lists).await?;

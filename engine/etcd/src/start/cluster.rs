@@ -18,9 +18,9 @@ pub struct Cluster {
     pub flagged: Url,
     /// The peer URLs of the other initial voters, or of the cluster being joined, keyed by member
     /// name.
-    pub others: BTreeMap<String, Url>,
+    pub other_peer_urls: BTreeMap<String, Url>,
     /// The peer URLs of all other members in the current `--initial-cluster`.
-    pub flagged_others: Vec<Url>,
+    pub configured_peer_urls: Vec<Url>,
     pub first: FirstFlags,
     pub is_first_start: bool,
 }
@@ -77,7 +77,7 @@ impl FirstFlags {
     }
 
     /// Returns the peer URL that MemberUpdate has substituted for `url`, or else `url` itself.
-    fn after_move(&self, url: Url) -> Url {
+    fn updated_url(&self, url: Url) -> Url {
         let updated = self.update_of(&url).and_then(|to| to.parse().ok());
         updated.unwrap_or(url)
     }
@@ -99,7 +99,7 @@ impl Cluster {
         let wanted = wanted.and_then(|all| all.into_iter().next());
         let mut given = flags.parse("initial-cluster", members)?.unwrap_or_default();
         let listed = given.remove(&name);
-        let flagged_others = given.values().cloned().collect();
+        let configured_peer_urls = given.values().cloned().collect();
         let mut first = match stored {
             Some(first) => first,
             None if listed.is_none() && !given.is_empty() => {
@@ -117,9 +117,9 @@ impl Cluster {
                 ..FirstFlags::default()
             },
         };
-        let mut others = members(&first.cluster)?;
-        let known = others.remove(&first.name);
-        if others.contains_key(&name) {
+        let mut other_peer_urls = members(&first.cluster)?;
+        let known = other_peer_urls.remove(&first.name);
+        if other_peer_urls.contains_key(&name) {
             return Err(format!(
                 "the data directory belongs to the member {}. Correct --name or --data-dir",
                 first.name
@@ -137,15 +137,17 @@ impl Cluster {
                 "--initial-advertise-peer-urls has {wanted}, but --initial-cluster has {listed}"
             ));
         }
-        let is_alone = others.is_empty() && flags.text("initial-cluster").is_empty();
+        let is_alone = other_peer_urls.is_empty() && flags.text("initial-cluster").is_empty();
         // On later starts, flags can change addresses, but only the log adds or removes voters.
-        given.retain(|name, _| *name != first.name && (first.joins || others.contains_key(name)));
-        others.extend(given);
+        given.retain(|name, _| {
+            *name != first.name && (first.joins || other_peer_urls.contains_key(name))
+        });
+        other_peer_urls.extend(given);
         let named = wanted.or(listed);
         let called = named
             .clone()
             .or(known.clone())
-            .map(|url| first.after_move(url));
+            .map(|url| first.updated_url(url));
         let listener = listener(flags, called.as_ref())?;
         let follows_listener = is_alone
             && !flags.text("listen-peer-urls").is_empty()
@@ -156,9 +158,9 @@ impl Cluster {
             first.cluster = format!("{name}={flagged}");
         }
         if first.cluster_id.is_none() {
-            first.others = others.values().map(Url::to_string).collect();
+            first.others = other_peer_urls.values().map(Url::to_string).collect();
         }
-        let mut advertised = first.after_move(flagged.clone());
+        let mut advertised = first.updated_url(flagged.clone());
         // The member may not yet have seen the MemberUpdate that switches it to https.
         advertised.is_tls |= listener.is_tls && !is_first_start;
         let cluster = Self {
@@ -167,8 +169,8 @@ impl Cluster {
             listener,
             advertised,
             flagged,
-            others,
-            flagged_others,
+            other_peer_urls,
+            configured_peer_urls,
             first,
             is_first_start,
         };
@@ -176,7 +178,7 @@ impl Cluster {
     }
 
     fn check(&self) -> Result<(), String> {
-        let (listener, others) = (&self.listener, self.others.values());
+        let (listener, others) = (&self.listener, self.other_peer_urls.values());
         // The stored URLs of the other members may predate their switch to TLS.
         let mut all = others
             .clone()
@@ -189,13 +191,13 @@ impl Cluster {
             ));
         }
         let mut all = others.chain([listener, &self.advertised]);
-        if !self.others.is_empty() && all.any(|url| url.port == 0) {
+        if !self.other_peer_urls.is_empty() && all.any(|url| url.port == 0) {
             return Err(
                 "only a cluster of one can use the peer port 0. Give each member a fixed port"
                     .to_owned(),
             );
         }
-        if self.first.joins && self.others.is_empty() {
+        if self.first.joins && self.other_peer_urls.is_empty() {
             return Err(
                 "to join an existing cluster, list its other members in --initial-cluster"
                     .to_owned(),
@@ -206,13 +208,13 @@ impl Cluster {
 
     /// Returns whether the peer URL was set by MemberUpdate and the flags have not changed it
     /// since.
-    pub fn follows_update(&self) -> bool {
+    pub fn has_updated_peer_url(&self) -> bool {
         self.first.update_of(&self.flagged).is_some()
     }
 
     /// Reduces the initial cluster to this member alone.
-    pub fn leave_others_out(&mut self) {
-        self.others.clear();
+    pub fn keep_only_self(&mut self) {
+        self.other_peer_urls.clear();
         self.first.others.clear();
         self.first.cluster = format!("{}={}", self.first.name, self.flagged);
         self.first.joins = false;
@@ -247,8 +249,11 @@ impl Cluster {
     }
 
     /// Formats the members for the engine's configuration, as `ID@HOST:PORT,..`.
-    pub fn listed(&self) -> String {
-        let others = self.others.iter().map(|(name, url)| (node_id(name), url));
+    pub fn voter_list(&self) -> String {
+        let others = self
+            .other_peer_urls
+            .iter()
+            .map(|(name, url)| (node_id(name), url));
         let own = (!self.first.joins).then_some((self.id, &self.advertised));
         let all = BTreeMap::from_iter(others.chain(own));
         let all = all
@@ -261,7 +266,7 @@ impl Cluster {
     /// RPCs.
     pub fn addresses(&self) -> BTreeSet<String> {
         let told = self.first.peers.iter().filter_map(|url| url.parse().ok());
-        let all = self.others.values().cloned().chain(told);
+        let all = self.other_peer_urls.values().cloned().chain(told);
         all.map(|url| url.address()).collect()
     }
 
@@ -274,6 +279,6 @@ impl Cluster {
             peer_urls: vec![url.to_string()],
             ..MemberInfo::default()
         };
-        self.others.iter().map(info).collect()
+        self.other_peer_urls.iter().map(info).collect()
     }
 }

@@ -37,7 +37,7 @@ impl Entry {
 }
 
 /// Returns the non-empty settings of a section, as `(key, lowercase key, value)`.
-fn filled(section: &Section) -> impl Iterator<Item = (&String, String, &Node)> {
+fn nonempty_settings(section: &Section) -> impl Iterator<Item = (&String, String, &Node)> {
     (section.iter())
         .filter(|(_, value)| !value.is_empty())
         .map(|(key, value)| (key, key.to_lowercase(), &**value))
@@ -52,7 +52,7 @@ pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
         empty if empty.is_empty() => &Section::new(),
         _ => return Err("expected lines of `name: value`".to_owned()),
     };
-    for (key, name, value) in filled(top) {
+    for (key, name, value) in nonempty_settings(top) {
         let is_about_tls = TLS_SECTIONS.contains(&&*name);
         let flag_of: fn(&str) -> String = match &*name {
             "client-transport-security" => client_flag,
@@ -79,7 +79,7 @@ pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
         let Node::Section(section) = value else {
             return Err(format!("{key} needs lines of `name: value` below it"));
         };
-        inner.extend(filled(section).map(|(own, name, value)| Entry {
+        inner.extend(nonempty_settings(section).map(|(own, name, value)| Entry {
             is_about_tls,
             ..Entry::new(format!("{key}.{own}"), flag_of(&name), value)
         }));
@@ -115,7 +115,7 @@ fn uses_discovery(value: &Node) -> bool {
     let Node::Section(section) = value else {
         return false;
     };
-    filled(section).any(|(_, name, value)| {
+    nonempty_settings(section).any(|(_, name, value)| {
         matches!(&*name, "token" | "endpoints") || name == "client" && uses_discovery(value)
     })
 }

@@ -24,7 +24,7 @@ use std::path::{Path, PathBuf};
 const SCRATCH: &str = "conversion.unfinished";
 
 /// The startup information found in a data directory.
-pub struct Found {
+pub struct StartupInfo {
     /// The stored cluster settings. On a first start, they exist only if the directory was restored
     /// by etcdutl.
     pub flags: Option<FirstFlags>,
@@ -35,7 +35,7 @@ pub struct Found {
 
 /// Converts or resets the data directory if etcd's tools have restored or wiped it, and reads its
 /// stored settings. `wal_dir` is the value of `--wal-dir`.
-pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
+pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<StartupInfo, String> {
     layout::check_depth(dir)?;
     layout::check_readable(dir)?;
     if is_of_etcd_2(dir, wal_dir)? {
@@ -68,7 +68,7 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
             convert(dir, &initial_members, &backup)?;
         }
     }
-    check_folder_fits(dir)?;
+    check_member_dir_matches(dir)?;
     let layout = Layout::found_in(dir)?.or(match member_folder::owner(dir)? {
         Owner::Placeholder => Some(Layout::Flat),
         Owner::Quorate => Some(Layout::Nested),
@@ -88,7 +88,7 @@ pub fn prepare(dir: &Path, wal_dir: Option<&Path>) -> Result<Found, String> {
             dir.display()
         ));
     }
-    Ok(Found {
+    Ok(StartupInfo {
         flags,
         is_first_start,
         layout,
@@ -151,12 +151,12 @@ fn set_unfinished_log_aside(dir: &Path, files: &Path) -> Result<(), String> {
 ///
 /// With etcd, a copy of `member` is a backup. A placeholder holds no data, so starting would
 /// falsely suggest that the copy had been restored.
-fn check_folder_fits(dir: &Path) -> Result<(), String> {
+fn check_member_dir_matches(dir: &Path) -> Result<(), String> {
     if member_folder::owner(dir)? != Owner::Placeholder {
         return Ok(());
     }
     let fits = match directory::first_flags(dir)?.and_then(|first| first.member_folder) {
-        Some(noted) => member_folder::mark(dir)?.follows(noted),
+        Some(noted) => member_folder::mark(dir)?.is_successor_of(noted),
         None => [ENGINE_META, BACKUP]
             .iter()
             .any(|name| dir.join(name).exists()),

@@ -53,10 +53,10 @@ pub enum Outcome {
 pub async fn decide(dir: &Path, config: &Config, cluster: &Cluster) -> Result<Outcome, String> {
     let others = witness::other_members(dir, &cluster.first);
     if others.is_empty() {
-        check_nobody_calls(dir, cluster).await?;
+        check_no_peer_connects(dir, cluster).await?;
         return Ok(Outcome::RecoverAlone);
     }
-    let mut known = BTreeSet::from_iter(cluster.flagged_others.iter().map(Url::address));
+    let mut known = BTreeSet::from_iter(cluster.configured_peer_urls.iter().map(Url::address));
     known.extend(others.iter().filter_map(|url| survey::address_of(url)));
     // The members of the first start may have left long ago, so only a leader is sought there.
     let leaders = Mutex::new(&known | &cluster.addresses());
@@ -258,7 +258,7 @@ pub async fn join_if_peer_has_copy(dir: &Path, cluster: &Cluster) -> Result<bool
 }
 
 /// Fails if a node calls the peer port, which means that the cluster has grown since the copy.
-async fn check_nobody_calls(dir: &Path, cluster: &Cluster) -> Result<(), String> {
+async fn check_no_peer_connects(dir: &Path, cluster: &Cluster) -> Result<(), String> {
     if cluster.takes_free_port() {
         return Ok(());
     }

@@ -32,7 +32,7 @@ impl Mark {
     ///
     /// `self` comes from the `member` subdirectory, and `noted` is the copy outside of it.
     /// The subdirectory is updated first, so its count can be ahead after a crash.
-    pub fn follows(self, noted: Self) -> bool {
+    pub fn is_successor_of(self, noted: Self) -> bool {
         self.random == noted.random && self.starts >= noted.starts
     }
 }
@@ -125,8 +125,8 @@ pub fn create(dir: &Path) -> Result<(), String> {
 
 /// Persists the flags of the first start in `files`, and deletes the restored backup in `dir`. Call
 /// this once the engine has created its log.
-pub fn note_start(dir: &Path, files: &Path, flags: &FirstFlags) -> Result<(), String> {
-    write_whole(&files.join(FIRST_FLAGS), |file| {
+pub fn record_first_start(dir: &Path, files: &Path, flags: &FirstFlags) -> Result<(), String> {
+    write_atomically(&files.join(FIRST_FLAGS), |file| {
         if dir.join(BACKUP).exists() {
             fs::remove_file(dir.join(BACKUP))?;
             sync_dir(dir)?;
@@ -142,11 +142,14 @@ pub fn update(dir: &Path, change: impl FnOnce(&mut FirstFlags)) -> Result<(), St
     let read = || io::Result::Ok(serde_json::from_slice(&fs::read(&path)?)?);
     let mut flags = read().map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     change(&mut flags);
-    write_whole(&path, |file| Ok(serde_json::to_writer(file, &flags)?))
+    write_atomically(&path, |file| Ok(serde_json::to_writer(file, &flags)?))
 }
 
 /// Atomically and durably replaces the file at `path` with the output of `write`.
-pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> Result<(), String> {
+pub fn write_atomically(
+    path: &Path,
+    write: impl FnOnce(&File) -> io::Result<()>,
+) -> Result<(), String> {
     let replace = || {
         let dir = absolute(path)?.with_file_name(".");
         let file = tempfile::NamedTempFile::new_in(&dir)?;
@@ -160,7 +163,7 @@ pub fn write_whole(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> 
 
 /// Stores the flags that the first start in `dir` uses instead of its own.
 pub fn write_initial_members(dir: &Path, flags: &FirstFlags) -> Result<(), String> {
-    write_whole(&dir.join(INITIAL_MEMBERS), |file| {
+    write_atomically(&dir.join(INITIAL_MEMBERS), |file| {
         Ok(serde_json::to_writer(file, flags)?)
     })
 }

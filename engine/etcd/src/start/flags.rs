@@ -15,27 +15,26 @@ use std::str::FromStr;
 pub const USAGE: &str = include_str!("usage.txt");
 
 /// The etcd flags that are accepted but have no effect.
-const TUNING: &str = "snapshot-count heartbeat-interval election-timeout max-snapshots max-wals \
-    initial-election-tick-advance memory-mlock backend-bbolt-freelist-type backend-batch-interval \
-    backend-batch-limit max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval \
-    grpc-keepalive-timeout socket-reuse-port socket-reuse-address raft-read-timeout \
-    raft-write-timeout feature-gates pre-vote v2-deprecation enable-v2 \
-    enable-pprof metrics logger log-outputs \
-    enable-log-rotation log-rotation-config-json warning-unary-request-duration unsafe-no-fsync \
-    corrupt-check-time compact-hash-check-time compact-hash-check-enabled initial-corrupt-check \
-    compaction-batch-limit compaction-sleep-interval warning-apply-duration \
-    bootstrap-defrag-threshold-megabytes downgrade-check-time snapshot-catchup-entries \
-    peer-skip-client-san-verification enable-lease-checkpoint enable-lease-checkpoint-persist \
-    enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name \
-    distributed-tracing-instance-id distributed-tracing-sampling-rate \
-    client-cert-file client-key-file discovery-fallback discovery-proxy proxy-failure-wait \
-    proxy-refresh-interval proxy-dial-timeout proxy-write-timeout proxy-read-timeout \
-    discovery-dial-timeout discovery-request-timeout discovery-keepalive-time discovery-cert \
-    discovery-keepalive-timeout discovery-insecure-transport discovery-insecure-skip-tls-verify \
-    discovery-key discovery-cacert discovery-user discovery-password debug log-package-levels \
-    log-output enable-v2v3 next-cluster-version-compatible txn-mode-write-with-shared-buffer \
-    stop-grpc-service-on-defrag set-member-localaddr snapshot-catch-up-entries \
-    skip-client-san-verification";
+const IGNORED_FLAGS: &str = "snapshot-count heartbeat-interval election-timeout max-snapshots \
+    max-wals initial-election-tick-advance memory-mlock backend-bbolt-freelist-type \
+    backend-batch-interval backend-batch-limit max-concurrent-streams grpc-keepalive-min-time \
+    grpc-keepalive-interval grpc-keepalive-timeout socket-reuse-port socket-reuse-address \
+    raft-read-timeout raft-write-timeout feature-gates pre-vote v2-deprecation enable-v2 \
+    enable-pprof metrics logger log-outputs enable-log-rotation log-rotation-config-json \
+    warning-unary-request-duration unsafe-no-fsync corrupt-check-time compact-hash-check-time \
+    compact-hash-check-enabled initial-corrupt-check compaction-batch-limit \
+    compaction-sleep-interval warning-apply-duration bootstrap-defrag-threshold-megabytes \
+    downgrade-check-time snapshot-catchup-entries peer-skip-client-san-verification \
+    enable-lease-checkpoint enable-lease-checkpoint-persist enable-distributed-tracing \
+    distributed-tracing-address distributed-tracing-service-name distributed-tracing-instance-id \
+    distributed-tracing-sampling-rate client-cert-file client-key-file discovery-fallback \
+    discovery-proxy proxy-failure-wait proxy-refresh-interval proxy-dial-timeout \
+    proxy-write-timeout proxy-read-timeout discovery-dial-timeout discovery-request-timeout \
+    discovery-keepalive-time discovery-cert discovery-keepalive-timeout \
+    discovery-insecure-transport discovery-insecure-skip-tls-verify discovery-key discovery-cacert \
+    discovery-user discovery-password debug log-package-levels log-output enable-v2v3 \
+    next-cluster-version-compatible txn-mode-write-with-shared-buffer stop-grpc-service-on-defrag \
+    set-member-localaddr snapshot-catch-up-entries skip-client-san-verification";
 
 /// The `ETCD_*` variables used by the scripts in Bitnami's container image, which are ignored here.
 /// Those scripts also copy each `ETCD_CFG_*` variable into the config file.
@@ -47,7 +46,7 @@ const BITNAMI: &str = "CONF_FILE CONF_DIR DEFAULT_CONF_DIR BASE_DIR VOLUME_DIR B
 
 /// Unsupported flags, with advice for the operator. Startup fails unless such a flag is empty or
 /// has the harmless value shown after `=`.
-const REFUSED: [(&str, &str); 2] = [
+const UNSUPPORTED_FLAGS: [(&str, &str); 2] = [
     (
         "cors=* host-whitelist=* ca-file peer-ca-file crl-file",
         "Ignoring it would weaken security. Remove it if you can do without it",
@@ -97,15 +96,15 @@ fn in_digits(text: &str) -> Option<String> {
     }
 }
 
-fn counted() -> impl Iterator<Item = &'static str> {
+fn supported_flags() -> impl Iterator<Item = &'static str> {
     USAGE
         .lines()
         .filter_map(|line| line.strip_prefix("  --")?.split(' ').next())
 }
 
 /// Returns each unsupported flag as `((name, harmless value), advice)`.
-fn refused() -> impl Iterator<Item = ((&'static str, &'static str), &'static str)> {
-    REFUSED.into_iter().flat_map(|(names, advice)| {
+fn unsupported_flags() -> impl Iterator<Item = ((&'static str, &'static str), &'static str)> {
+    UNSUPPORTED_FLAGS.into_iter().flat_map(|(names, advice)| {
         names
             .split(' ')
             .map(move |name| (name.split_once('=').unwrap_or((name, "")), advice))
@@ -114,7 +113,7 @@ fn refused() -> impl Iterator<Item = ((&'static str, &'static str), &'static str
 
 /// Returns a supported or rejected flag of which `name` is a likely misspelling.
 fn similar(name: &str) -> Option<&'static str> {
-    let known = counted().chain(refused().map(|((name, _), _)| name));
+    let known = supported_flags().chain(unsupported_flags().map(|((name, _), _)| name));
     known
         .filter(|known| known.len() > 7)
         .find(|known| strsim::osa_distance(known, name) <= 2)
@@ -243,8 +242,8 @@ impl Flags {
 
     fn set_entry(&mut self, entry: Entry) -> Result<(), String> {
         let (key, name) = (&entry.key, entry.flag.trim_start_matches("experimental-"));
-        let matters =
-            counted().any(|known| known == name) || refused().any(|((known, _), _)| known == name);
+        let matters = supported_flags().any(|known| known == name)
+            || unsupported_flags().any(|((known, _), _)| known == name);
         let items = match entry.items {
             Some(items) => items,
             None if matters => return Err(format!("{key} needs a value, not a section")),
@@ -278,7 +277,7 @@ impl Flags {
         let name = name.trim_start_matches("experimental-");
         if name == "quorate" {
             self.engine.push(value.to_owned());
-        } else if counted().any(|known| known == name) {
+        } else if supported_flags().any(|known| known == name) {
             if self
                 .values
                 .insert(name.to_owned(), value.to_owned())
@@ -289,7 +288,7 @@ impl Flags {
                 ));
             }
         } else if let Some(((_, harmless), advice)) =
-            refused().find(|((known, _), _)| *known == name)
+            unsupported_flags().find(|((known, _), _)| *known == name)
         {
             let is_off = [value, harmless].map(boolean) == [Some(false); 2];
             if !value.is_empty() && !value.eq_ignore_ascii_case(harmless) && !is_off {
@@ -297,7 +296,7 @@ impl Flags {
             }
         } else {
             match similar(name) {
-                _ if TUNING.split(' ').any(|known| known == name) => {}
+                _ if IGNORED_FLAGS.split(' ').any(|known| known == name) => {}
                 Some(meant) => return Err(format!("{shown} is unknown. Did you mean --{meant}?")),
                 None if must_be_known => return Err(format!("{shown} is unknown. See --help")),
                 None => {}
@@ -309,7 +308,7 @@ impl Flags {
 
     /// Returns the value of a flag, or an empty string if it is not set.
     pub fn text(&self, name: &str) -> &str {
-        assert!(counted().any(|known| known == name), "{name}");
+        assert!(supported_flags().any(|known| known == name), "{name}");
         self.values.get(name).map_or("", |text| text)
     }
 

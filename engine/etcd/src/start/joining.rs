@@ -52,7 +52,7 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
     let renamed = members.iter().find(|one| has_peer_url(one, &url));
     if let Some(own) = reserved.or(named).or(renamed) {
         if own.id == member_id(leader) {
-            return Err(notices::duplicate(own.id, name));
+            return Err(notices::duplicate_id_error(own.id, name));
         }
         return Ok((node_id_of(own.id), layout));
     }
@@ -97,7 +97,7 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
 /// After `--force-new-cluster`, only the survivor knows of the removal, and the old members would
 /// otherwise form a second cluster. The flag may have been a mistake, though, so a working cluster
 /// that still includes this member takes precedence.
-pub async fn find_remover(config: &Config, cluster: &Cluster) -> Option<String> {
+pub async fn find_peer_reporting_removal(config: &Config, cluster: &Cluster) -> Option<String> {
     let own = cluster.first.cluster_id?;
     let (mut removal_reports, mut remover) = (removal_reports(config, cluster, own), None);
     let mut deadline = Instant::now() + STARTUP_QUERY_TIMEOUT;

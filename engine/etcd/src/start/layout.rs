@@ -89,7 +89,7 @@ impl Layout {
         for path in notes.iter().filter(|path| !path.exists()) {
             let parent = path.parent().expect("the path has a directory");
             directory::create(parent)?;
-            directory::write_whole(path, |mut file| file.write_all(NOTE.as_bytes()))?;
+            directory::write_atomically(path, |mut file| file.write_all(NOTE.as_bytes()))?;
             let mut created = parent.ancestors().take_while(|one| one.starts_with(dir));
             created
                 .try_for_each(sync_dir)
@@ -117,12 +117,12 @@ impl Layout {
     }
 
     /// Makes the next start move the files to this layout.
-    pub fn order_move(self, dir: &Path) -> Result<(), String> {
+    pub fn schedule_move(self, dir: &Path) -> Result<(), String> {
         let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
         if device(&Self::Nested.files(dir)).is_some_and(|own| Some(own) != device(dir)) {
             return Err("the `member` directory is on another file system".to_owned());
         }
-        directory::write_whole(&self.marker(dir), |_| Ok(()))
+        directory::write_atomically(&self.marker(dir), |_| Ok(()))
     }
 
     /// Moves the files of a stopped member to this layout. Each step can be repeated.

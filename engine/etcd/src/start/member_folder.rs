@@ -16,9 +16,9 @@ use tokio::time::sleep;
 
 const TICK: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(10);
-const UNFINISHED: &str = "member.unfinished";
+const STAGING_DIR: &str = "member.unfinished";
 /// The path of the placeholder WAL file, whose last line is a JSON-encoded [`Mark`].
-const MARKED: &str = "wal/quorate-etcd.wal";
+const PLACEHOLDER_WAL: &str = "wal/quorate-etcd.wal";
 const NOTE: &str = "This is a data directory of quorate-etcd, on which etcd cannot start. The data \
                     is in the\nfiles beside the folder `member`. If you remove that folder, the \
                     next start moves the data\naside, and the member begins empty. A copy \
@@ -60,7 +60,7 @@ fn is_bare(member: &Path) -> bool {
 
 /// Creates or updates the `member` directory, and returns whether that succeeded. Does nothing at
 /// state version 1, because release 0.3.0 rejects a data directory that contains it.
-pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
+pub async fn create_if_needed(member: &Member, dir: &Path) -> bool {
     if member.version() < 2 {
         return false;
     }
@@ -70,10 +70,10 @@ pub async fn make_if_due(member: &Member, dir: &Path) -> bool {
 
 /// Retries creating the `member` directory until it succeeds, which may require a cluster upgrade
 /// or free disk space.
-pub async fn make_later(member: &Member, dir: &Path, mut is_made: bool) {
+pub async fn retry_creation(member: &Member, dir: &Path, mut is_made: bool) {
     while !is_made {
         sleep(if member.version() < 2 { TICK } else { RETRY }).await;
-        is_made = make_if_due(member, dir).await;
+        is_made = create_if_needed(member, dir).await;
     }
 }
 
@@ -85,8 +85,8 @@ fn make(dir: &Path) -> Result<(), String> {
         Owner::Placeholder => {
             let mut mark = mark(dir)?;
             mark.starts += 1;
-            let path = dir.join(MEMBER).join(MARKED);
-            directory::write_whole(&path, |file| write_note(file, mark))?;
+            let path = dir.join(MEMBER).join(PLACEHOLDER_WAL);
+            directory::write_atomically(&path, |file| write_note(file, mark))?;
             mark
         }
         // The directory was removed after being recorded, and the next start must detect that.
@@ -103,7 +103,7 @@ fn make(dir: &Path) -> Result<(), String> {
 }
 
 pub fn mark(dir: &Path) -> Result<Mark, String> {
-    let path = dir.join(MEMBER).join(MARKED);
+    let path = dir.join(MEMBER).join(PLACEHOLDER_WAL);
     let read = || {
         let text = fs::read_to_string(&path)?;
         io::Result::Ok(serde_json::from_str(
@@ -124,9 +124,9 @@ fn write_note(mut file: &File, mark: Mark) -> io::Result<()> {
 }
 
 fn write(dir: &Path, mark: Mark) -> io::Result<()> {
-    let new = dir.join(UNFINISHED);
+    let new = dir.join(STAGING_DIR);
     fs::create_dir_all(new.join("wal"))?;
-    for name in ["snap", MARKED] {
+    for name in ["snap", PLACEHOLDER_WAL] {
         let file = File::create(new.join(name))?;
         write_note(&file, mark)?;
         file.sync_all()?;

@@ -34,7 +34,7 @@ pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, 
         )
         .into());
     }
-    let listed = cluster.listed();
+    let listed = cluster.voter_list();
     let config = match joins {
         _ if cluster.takes_free_port() => {
             let own = cluster.listener.reachable().address();
@@ -101,7 +101,7 @@ pub fn start(
         Node::start(config, machine).map_err(|error| with_etcd_flag_names(&error.to_string()))?;
     peers.save_certificate();
     if cluster.is_first_start {
-        directory::note_start(dir, &files, &cluster.first)?;
+        directory::record_first_start(dir, &files, &cluster.first)?;
     } else if cluster.first.is_removed {
         directory::update(&files, |first| first.is_removed = false)?;
     }

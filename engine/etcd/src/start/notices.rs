@@ -3,7 +3,7 @@
 //! The messages use etcd's wording, because installer scripts wait for these lines.
 
 use crate::server::member::Member;
-use crate::server::members::listed;
+use crate::server::members::local_member_list;
 use std::path::Path;
 
 pub fn log_removal(dir: &Path) {
@@ -24,7 +24,7 @@ pub fn log_removal_by_peer(dir: &Path, address: &str) {
 }
 
 /// Returns the error for a process whose member ID another running process has.
-pub fn duplicate(id: u64, name: &str) -> String {
+pub fn duplicate_id_error(id: u64, name: &str) -> String {
     format!(
         "member {id:x} has already been bootstrapped: another process runs as {name}. Stop that \
          process, or give this one its own --name and an empty --data-dir"
@@ -41,7 +41,7 @@ pub fn warn_of_empty_backups(dir: &Path) {
 
 pub fn notify_ready(member: &Member) {
     let id = format!("{:x}", member.info.id);
-    if listed(member).len() > 1 {
+    if local_member_list(member).len() > 1 {
         tracing::info!("established TCP streaming connection with remote peers");
     }
     let urls = member.info.client_urls.join(",");

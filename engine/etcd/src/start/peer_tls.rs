@@ -37,11 +37,11 @@ pub fn configure(
 ) -> Result<(Config, Peers), Box<dyn Error>> {
     let mut peers = Peers::default();
     let files = tls_flags::files(flags, "peer-", cluster.listener.is_tls)?;
-    let caller = caller_files(flags, files.as_ref())?;
+    let caller = client_certificate_files(flags, files.as_ref())?;
     if let Some(files) = files {
         files.rules()?;
-        peers.need_certificate = !files.authority.is_empty();
-        config = with_limits(config, &files);
+        peers.need_certificate = !files.ca_file.is_empty();
+        config = with_tls_settings(config, &files);
         if files.cert.is_empty() {
             let urls = [&cluster.listener, &cluster.advertised].into_iter();
             let own = SelfSigned::new(flags, dir, "peer", urls)?;
@@ -60,8 +60,8 @@ pub fn configure(
         config = config.set("quorate.ssl.client.keystore.location", path);
     }
     if !peers.need_certificate && !flags.text("trusted-ca-file").is_empty() {
-        if flags.text("listen-peer-urls").is_empty() && cluster.others.is_empty() {
-            config = closed_to_others(config)?;
+        if flags.text("listen-peer-urls").is_empty() && cluster.other_peer_urls.is_empty() {
+            config = lock_down_peer_port(config)?;
             peers.need_certificate = true;
         } else {
             tracing::warn!(
@@ -98,7 +98,7 @@ impl Peers {
         let path = move || format!("/proc/self/fd/{}", file.as_raw_fd());
         let joined = path();
         self.files.push((files.clone(), check));
-        files.follow(move |files| {
+        files.load_and_watch(move |files| {
             check(files)?;
             let mut parts = vec![tls::read(&files.cert)?, tls::read(&files.key)?];
             parts.dedup();
@@ -110,7 +110,10 @@ impl Peers {
 
 /// Returns the files of the separate client certificate for outgoing peer connections, if one is
 /// configured.
-fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'static str> {
+fn client_certificate_files(
+    flags: &Flags,
+    own: Option<&Files>,
+) -> Result<Option<Files>, &'static str> {
     match ["peer-client-cert-file", "peer-client-key-file"].map(|name| flags.text(name)) {
         ["", ""] => Ok(None),
         ["", _] | [_, ""] => {
@@ -129,7 +132,7 @@ fn caller_files(flags: &Flags, own: Option<&Files>) -> Result<Option<Files>, &'s
 
 /// Locks down the peer port with a generated certificate whose key only this process has. Used when
 /// clients need certificates and no peers are configured.
-fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
+fn lock_down_peer_port(config: Config) -> Result<Config, rcgen::Error> {
     let own = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()])?;
     Ok(config
         .set("listener.security.protocol.map", "CONTROLLER:SSL")
@@ -140,13 +143,13 @@ fn closed_to_others(config: Config) -> Result<Config, rcgen::Error> {
 }
 
 /// Enables peer TLS in `config`, with all settings except this member's own certificate.
-fn with_limits(config: Config, files: &Files) -> Config {
+fn with_tls_settings(config: Config, files: &Files) -> Config {
     let versions = files.versions.iter().map(|one| match one.version {
         rustls::ProtocolVersion::TLSv1_2 => "TLSv1.2",
         _ => "TLSv1.3",
     });
     let suites = files.suites.iter().filter_map(|one| one.suite().as_str());
-    let client_auth = if files.authority.is_empty() {
+    let client_auth = if files.ca_file.is_empty() {
         ""
     } else {
         "required"
@@ -154,7 +157,7 @@ fn with_limits(config: Config, files: &Files) -> Config {
     [
         ("listener.security.protocol.map", "CONTROLLER:SSL"),
         ("ssl.enabled.protocols", &Vec::from_iter(versions).join(",")),
-        ("ssl.truststore.location", &files.authority),
+        ("ssl.truststore.location", &files.ca_file),
         ("ssl.client.auth", client_auth),
         (
             "quorate.ssl.cipher.suites",

@@ -43,7 +43,7 @@ enum Place {
 }
 
 /// An address to listen on, with the first URL that refers to it and the schemes it serves.
-struct Wanted<'a> {
+struct ListenAddress<'a> {
     url: &'a ClientUrl,
     place: Place,
     schemes: Schemes,
@@ -59,7 +59,7 @@ pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), S
     let tls = (settings.tls.clone())
         .map(|files| Acceptor::new(files, own, settings.certificates_name_users))
         .transpose()?;
-    let wanted = places(&settings.ports, tls.as_ref())?;
+    let wanted = group_by_address(&settings.ports, tls.as_ref())?;
     let named: Vec<SocketAddr> = (wanted.iter())
         .flat_map(|one| match &one.place {
             Place::Tcp(addresses) => Vec::from_iter(addresses.iter().copied()),
@@ -87,11 +87,11 @@ pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), S
 }
 
 /// Groups the listen URLs by socket address. A TLS URL and a plaintext URL can share one address.
-fn places<'a>(
+fn group_by_address<'a>(
     urls: &'a [(ClientUrl, Apis)],
     tls: Option<&Arc<Acceptor>>,
-) -> Result<Vec<Wanted<'a>>, String> {
-    let mut all: Vec<Wanted<'_>> = Vec::new();
+) -> Result<Vec<ListenAddress<'a>>, String> {
+    let mut all: Vec<ListenAddress<'_>> = Vec::new();
     for (url, apis) in urls {
         let place = match url {
             ClientUrl::Tcp(tcp) => {
@@ -104,7 +104,7 @@ fn places<'a>(
         let known = all.iter().position(|one| is_fixed && one.place == place);
         let index = known.unwrap_or_else(|| {
             let schemes = Schemes::default();
-            all.push(Wanted {
+            all.push(ListenAddress {
                 url,
                 place,
                 schemes,

@@ -22,7 +22,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The note, next to the engine's files, that a member has started empty beside an old mark.
 const EMPTY_START: &str = "quorate-began-empty";
 /// The engine's marker of a directory whose quorum existed before it.
-const JOINED: &str = "quorate-joined";
+const JOINED_MARKER: &str = "quorate-joined";
 const BEGAN_EMPTY: &str = "this member has bootstrapped an empty cluster in a directory that had \
     data before. If you meant to restore a snapshot, etcdutl has refused the directory: stop all \
     members, remove both `member` and member-mark.json, and restore again. If you want the empty \
@@ -33,7 +33,7 @@ pub fn note_empty_start(dir: &Path, files: &Path, cluster: &Cluster) -> Result<(
     let may_bootstrap = cluster.is_first_start && !cluster.first.joins;
     let is_empty = !dir.join(BACKUP).exists() && !files.join(ENGINE_LOG).exists();
     if may_bootstrap && is_empty && dir.join(WITNESS).exists() {
-        directory::write_whole(&files.join(EMPTY_START), |mut file| {
+        directory::write_atomically(&files.join(EMPTY_START), |mut file| {
             writeln!(file, "{BEGAN_EMPTY}")
         })?;
     }
@@ -63,7 +63,7 @@ impl StartFiles {
                     let fault = self.check().err();
                     let fault = fault.map(|cause| format!("its next start would fail: {cause}"));
                     next_start.update(self.dir.display(), fault);
-                    if note.exists() && files.join(ENGINE_LOG).join(JOINED).exists() {
+                    if note.exists() && files.join(ENGINE_LOG).join(JOINED_MARKER).exists() {
                         let _ = std::fs::remove_file(&note);
                     }
                     empty_start.update(note.display(), note.exists().then(|| BEGAN_EMPTY.into()));
@@ -83,7 +83,7 @@ impl StartFiles {
         directory::first_flags(&self.layout.files(&self.dir))?;
         if let Some(files) = &self.client_tls {
             files.check()?;
-            if !files.authority.is_empty() {
+            if !files.ca_file.is_empty() {
                 files.trusted()?;
             }
         }

@@ -83,7 +83,7 @@ impl SelfSigned {
     /// member with a full disk still starts.
     pub fn save(&self) {
         let write = |name, text: &str, mode| {
-            directory::write_whole(&self.dir.join(name), |mut file| {
+            directory::write_atomically(&self.dir.join(name), |mut file| {
                 file.set_permissions(Permissions::from_mode(mode))?;
                 file.write_all(text.as_bytes())
             })

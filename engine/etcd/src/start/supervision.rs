@@ -6,7 +6,7 @@ use super::layout::Layout;
 use super::settings::Settings;
 use super::{conversion, directory, joining, kept_members, member_folder, node, notices, updates};
 use crate::server::member::Member;
-use crate::server::registration::{self, Departure};
+use crate::server::registration::{self, ExitReason};
 use quorate_engine::Config;
 use std::path::Path;
 
@@ -17,7 +17,7 @@ pub enum Stop {
     NewPeerUrl,
     /// The files must move to the layout of the cluster's state version.
     NewLayout,
-    Departure(Departure),
+    Departure(ExitReason),
 }
 
 pub struct Supervisor<'a> {
@@ -45,7 +45,7 @@ impl Supervisor<'_> {
         kept_members::restore(self.member, &self.layout.files(self.dir), kept).await;
         let due = Layout::of_version(self.member.version().into());
         if due != self.layout {
-            match due.order_move(self.dir) {
+            match due.schedule_move(self.dir) {
                 Ok(()) => return Stop::NewLayout,
                 Err(cause) => tracing::warn!(
                     "cannot change the layout of the data directory yet, so the data stays where \
@@ -84,16 +84,17 @@ impl Supervisor<'_> {
         if layout == Layout::Flat {
             notices::warn_of_empty_backups(dir);
         }
-        let has_folder = layout == Layout::Nested || member_folder::make_if_due(member, dir).await;
+        let has_folder =
+            layout == Layout::Nested || member_folder::create_if_needed(member, dir).await;
         notices::notify_ready(member);
         let endless = async {
             tokio::join!(
-                member_folder::make_later(member, dir, has_folder),
+                member_folder::retry_creation(member, dir, has_folder),
                 joining::watch_for_split(member, self.config, cluster, id),
             )
         };
         tokio::select! {
-            () = updates::follow(member, dir, layout, cluster, || self.check_start()) => {}
+            () = updates::persist_urls(member, dir, layout, cluster, || self.check_start()) => {}
             _ = endless => {}
         }
     }

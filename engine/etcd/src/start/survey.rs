@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 /// The maximum number of addresses that a survey asks, and of callers that it remembers.
 const MEMBERS_MAX: usize = 256;
 /// How long a node counts as running after its last call.
-const CALL_MEMORY: Duration = Duration::from_secs(5);
+const CALLER_TTL: Duration = Duration::from_secs(5);
 /// The start of the client id that a running node sends, and its position in a request.
 const NODE_CLIENT_ID: &[u8] = b"raft-client-";
 const CLIENT_ID_POSITION: usize = 10;
@@ -54,7 +54,7 @@ pub type Reports = BTreeMap<i32, Report>;
 
 /// One copy's state, which its listener and its own questions share.
 pub struct Survey {
-    own: Mutex<Report>,
+    own_report: Mutex<Report>,
     /// The node ids and peer addresses of the copies that have asked this one.
     callers: Mutex<BTreeSet<(i32, String)>>,
     last_node_call: Mutex<Option<(IpAddr, Instant)>>,
@@ -67,7 +67,7 @@ pub fn address_of(url: &str) -> Option<String> {
 impl Survey {
     pub fn new(cluster: &Cluster, known: BTreeSet<String>) -> Self {
         Self {
-            own: Mutex::new(Report {
+            own_report: Mutex::new(Report {
                 cluster_id: cluster.first.cluster_id,
                 id: cluster.id,
                 url: cluster.advertised.to_string(),
@@ -87,7 +87,7 @@ impl Survey {
             *self.last_node_call.lock() = Some((host, Instant::now()));
         }
         let caller: Report = serde_json::from_slice(request).ok()?;
-        let own = self.own.lock().clone();
+        let own = self.own_report.lock().clone();
         let mut callers = self.callers.lock();
         if caller.cluster_id == own.cluster_id && callers.len() < MEMBERS_MAX {
             callers.insert((caller.id, address_of(&caller.url)?));
@@ -100,7 +100,7 @@ impl Survey {
         &self,
         ask: impl AsyncFn(&str, &[u8]) -> Result<Vec<u8>, String>,
     ) -> Result<Reports, String> {
-        let own = self.own.lock().clone();
+        let own = self.own_report.lock().clone();
         let request = serde_json::to_vec(&own).expect("numbers and strings");
         let mut asked = BTreeSet::from_iter(address_of(&own.url));
         let mut reports = Reports::from([(own.id, own.clone())]);
@@ -141,7 +141,7 @@ impl Survey {
 
     fn check_no_node_calls(&self) -> Result<(), String> {
         match *self.last_node_call.lock() {
-            Some((host, at)) if at.elapsed() < CALL_MEMORY => Err(format!(
+            Some((host, at)) if at.elapsed() < CALLER_TTL => Err(format!(
                 "a member at {host} that is not a copy is connecting to this member"
             )),
             _ => Ok(()),
@@ -149,11 +149,11 @@ impl Survey {
     }
 
     pub fn set_log(&self, log: LogEnd) {
-        self.own.lock().log = Some(log);
+        self.own_report.lock().log = Some(log);
     }
 
     pub fn set_choice(&self, choice: Option<i32>) {
-        self.own.lock().choice = choice;
+        self.own_report.lock().choice = choice;
     }
 }
 

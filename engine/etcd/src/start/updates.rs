@@ -6,7 +6,7 @@ use super::directory::{self, FirstFlags};
 use super::layout::Layout;
 use super::witness;
 use crate::server::member::Member;
-use crate::server::members::listed;
+use crate::server::members::local_member_list;
 use crate::url::{Url, is_same_address};
 use std::path::Path;
 use std::time::Duration;
@@ -21,7 +21,7 @@ const RETRY: Duration = Duration::from_secs(10);
 ///
 /// Returns when the node should restart to advertise a new URL. This requires that the member
 /// already listens at that URL and that `check_start` succeeds.
-pub async fn follow(
+pub async fn persist_urls(
     member: &Member,
     dir: &Path,
     layout: Layout,
@@ -30,7 +30,7 @@ pub async fn follow(
 ) {
     let (mut noted, mut own) = (cluster.first.clone(), None);
     loop {
-        match note(member, dir, layout, cluster, &mut noted) {
+        match persist_if_changed(member, dir, layout, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {
                 if !is_same_address(&new, &cluster.advertised) && listens_at(cluster, &new).await {
                     match check_start() {
@@ -62,7 +62,7 @@ pub async fn follow(
 
 /// Persists the current peer URLs if they differ from those in `noted`. Returns this member's new
 /// URL if the node still advertises a different one.
-pub fn note(
+pub fn persist_if_changed(
     member: &Member,
     dir: &Path,
     layout: Layout,
@@ -87,7 +87,7 @@ pub fn note(
         // A second update may have reverted the first.
         None => cluster.first.moved.clone(),
     };
-    let others = listed(member)
+    let others = local_member_list(member)
         .into_iter()
         .filter(|one| one.id != member.info.id);
     let others = Vec::from_iter(others.flat_map(|one| one.peer_urls));

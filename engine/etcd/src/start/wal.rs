@@ -16,7 +16,7 @@ const FIRST_FILE: &str = "0000000000000000-0000000000000000.wal";
 /// The maximum number of bytes read from the WAL file. The records take a few hundred bytes per
 /// member, and the rest is zero-filled.
 const BYTES_MAX: u64 = 1 << 20;
-const USED: &str = "etcd has run on it";
+const USED_BY_ETCD: &str = "etcd has run on it";
 
 // WAL record types.
 const METADATA: i64 = 1;
@@ -64,13 +64,13 @@ pub fn read(dir: &Path) -> Result<InitialCluster, String> {
     let names = dir.read_dir().map_err(unreadable)?.flatten();
     let mut logs = names.filter(|one| one.path().extension().is_some_and(|end| end == "wal"));
     if logs.any(|one| one.file_name() != FIRST_FILE) {
-        return Err(USED.to_owned());
+        return Err(USED_BY_ETCD.to_owned());
     }
     let mut bytes = Vec::new();
     (File::open(&path).and_then(|file| file.take(BYTES_MAX).read_to_end(&mut bytes)))
         .map_err(unreadable)?;
     parse(&bytes).map_err(|fault| match fault {
-        Fault::Used => USED.to_owned(),
+        Fault::Used => USED_BY_ETCD.to_owned(),
         Fault::Damaged(at) => format!("{} is damaged at byte {at}", path.display()),
     })
 }
@@ -95,7 +95,7 @@ pub fn parse(bytes: &[u8]) -> Result<InitialCluster, Fault> {
         crc.update(&record.data);
         if crc.finalize() != u64::from(record.crc) {
             return Err(Fault::Damaged(at));
-        } else if !cluster.take(record).ok_or(Fault::Damaged(at))? {
+        } else if !cluster.apply_record(record).ok_or(Fault::Damaged(at))? {
             return Err(Fault::Used);
         }
         at += length;
@@ -127,7 +127,7 @@ fn decode<M: Message>(bytes: Bytes) -> Option<M> {
 impl InitialCluster {
     /// Applies one WAL record. Returns whether etcdutl could have written it, or `None` if it
     /// cannot be decoded.
-    fn take(&mut self, Record { kind, data, .. }: Record) -> Option<bool> {
+    fn apply_record(&mut self, Record { kind, data, .. }: Record) -> Option<bool> {
         match kind {
             CRC => {}
             METADATA => {

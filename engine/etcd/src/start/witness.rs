@@ -107,15 +107,15 @@ fn overwrite_position(path: &Path, position: DurablePosition) -> io::Result<File
 pub fn is_copy(dir: &Path, first: &FirstFlags) -> bool {
     first
         .data_mark
-        .is_some_and(|mark| is_outdated(dir, mark) || has_gone_back(dir))
+        .is_some_and(|mark| is_outdated(dir, mark) || is_log_rolled_back(dir))
 }
 
 fn is_outdated(dir: &Path, mark: Mark) -> bool {
-    read(dir).is_none_or(|witness| !mark.follows(witness.mark))
+    read(dir).is_none_or(|witness| !mark.is_successor_of(witness.mark))
 }
 
 /// Returns whether the stopped member's log is behind the position in the witness.
-pub fn has_gone_back(dir: &Path) -> bool {
+pub fn is_log_rolled_back(dir: &Path) -> bool {
     read(dir).is_some_and(|witness| {
         let (epoch, log_epoch, log_end) = witness.position;
         let position = DurablePosition {
@@ -155,7 +155,7 @@ pub fn advance(dir: &Path, accepts_copy: bool) -> Result<(), String> {
             json!(mark),
             json!(first.others)
         );
-        directory::write_whole(&dir.join(WITNESS), |mut file| {
+        directory::write_atomically(&dir.join(WITNESS), |mut file| {
             file.write_all(text.as_bytes())
         })
     };

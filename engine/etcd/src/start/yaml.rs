@@ -37,7 +37,7 @@ impl Node {
 
 /// A YAML node, with its size and depth after alias expansion.
 #[derive(Clone)]
-struct Measured {
+struct SizedNode {
     node: Rc<Node>,
     size: usize,
     depth: usize,
@@ -45,7 +45,7 @@ struct Measured {
 
 struct Reader<'a> {
     parser: Parser<Chars<'a>>,
-    anchors: HashMap<usize, Measured>,
+    anchors: HashMap<usize, SizedNode>,
     expansion: usize,
     line: usize,
 }
@@ -127,7 +127,7 @@ fn closing_quote(text: &str) -> Option<usize> {
 
 /// Normalizes an unquoted YAML scalar: null becomes empty, and integers and booleans take their
 /// canonical form.
-fn plain(text: String) -> String {
+fn normalize_plain_scalar(text: String) -> String {
     match Yaml::from_str(&text) {
         _ if ["", "~", "null", "Null", "NULL"].contains(&&*text) => String::new(),
         Yaml::Integer(number) => number.to_string(),
@@ -164,7 +164,7 @@ impl Reader<'_> {
     }
 
     /// Parses the next YAML value. Returns `None` at the end of a sequence or mapping.
-    fn value(&mut self, level: usize) -> Result<Option<Measured>, String> {
+    fn value(&mut self, level: usize) -> Result<Option<SizedNode>, String> {
         if level > DEPTH_MAX {
             return Err(self.fault("the values are nested too deeply"));
         }
@@ -189,19 +189,23 @@ impl Reader<'_> {
                 let is_plain =
                     style == TScalarStyle::Plain && tag.is_none_or(|tag| tag.suffix != "str");
                 (
-                    Node::Text(if is_plain { plain(text) } else { text }),
+                    Node::Text(if is_plain {
+                        normalize_plain_scalar(text)
+                    } else {
+                        text
+                    }),
                     anchor,
                 )
             }
             _ => return Ok(None),
         };
         let node = Rc::new(node);
-        let value = Measured { node, size, depth };
+        let value = SizedNode { node, size, depth };
         self.anchors.insert(anchor, value.clone());
         Ok(Some(value))
     }
 
-    fn alias(&mut self, anchor: usize, level: usize) -> Result<Measured, String> {
+    fn alias(&mut self, anchor: usize, level: usize) -> Result<SizedNode, String> {
         let value = self.anchors.get(&anchor).cloned();
         let value = value.ok_or_else(|| self.fault("an anchor contains itself"))?;
         self.expansion += value.size;

@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub const ROOT: &str = "root";
 const BYTES_MAX: usize = 32 << 20;
 /// The fixed overhead charged against the auth quota for each user, role and permission.
-const ITEM_BYTES: usize = 128;
+const ITEM_OVERHEAD_BYTES: usize = 128;
 /// The maximum length of a user or role name, which is the key size limit of etcd's database.
 const NAME_BYTES_MAX: usize = 32 << 10;
 
@@ -53,14 +53,17 @@ impl User {
     }
 
     fn bytes(&self) -> usize {
-        let roles = self.roles.iter().map(|role| ITEM_BYTES / 4 + role.len());
-        ITEM_BYTES + self.name.len() + self.hash.len() + roles.sum::<usize>()
+        let roles = self
+            .roles
+            .iter()
+            .map(|role| ITEM_OVERHEAD_BYTES / 4 + role.len());
+        ITEM_OVERHEAD_BYTES + self.name.len() + self.hash.len() + roles.sum::<usize>()
     }
 }
 
 impl Role {
     fn bytes(&self) -> usize {
-        ITEM_BYTES * (1 + self.permissions.len()) + self.encoded_len()
+        ITEM_OVERHEAD_BYTES * (1 + self.permissions.len()) + self.encoded_len()
     }
 }
 
@@ -151,7 +154,7 @@ impl Auth {
     }
 
     /// Returns a value that changes whenever the auth state changes.
-    pub fn stamp(&self) -> (bool, u64) {
+    pub fn change_stamp(&self) -> (bool, u64) {
         (self.is_enabled, self.revision)
     }
 

@@ -41,13 +41,13 @@ pub struct Backup {
 }
 
 /// A writer that counts, and optionally hashes, the bytes written through it.
-struct Counted<W> {
+struct CountingWriter<W> {
     out: W,
     hash: Option<Context>,
     bytes: u64,
 }
 
-impl<W: Write> Counted<W> {
+impl<W: Write> CountingWriter<W> {
     fn new(out: W, is_hashed: bool) -> Self {
         Self {
             out,
@@ -62,7 +62,7 @@ impl<W: Write> Counted<W> {
     }
 }
 
-impl<W: Write> Write for Counted<W> {
+impl<W: Write> Write for CountingWriter<W> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.hash.iter_mut().for_each(|hash| hash.update(bytes));
         self.bytes += bytes.len() as u64;
@@ -89,7 +89,7 @@ impl<'a> Plan<'a> {
         let layout = (version > 1).then(|| Layout::of(store)).transpose()?;
         let bytes = match &layout {
             Some(layout) => layout.bytes(),
-            None => write_version_1(store, &mut Counted::new(io::sink(), false))?,
+            None => write_version_1(store, &mut CountingWriter::new(io::sink(), false))?,
         };
         Ok(Self {
             store,
@@ -99,7 +99,7 @@ impl<'a> Plan<'a> {
     }
 
     pub fn write(&self, out: impl Write) -> io::Result<()> {
-        let mut file = Counted::new(out, true);
+        let mut file = CountingWriter::new(out, true);
         match &self.layout {
             Some(layout) => layout.write(&mut file)?,
             None => drop(write_version_1(self.store, &mut file)?),
@@ -112,7 +112,7 @@ impl<'a> Plan<'a> {
 }
 
 /// Writes a backup in the version 1 format, without the trailing hash, and returns its length.
-fn write_version_1(store: &Store, file: &mut Counted<impl Write>) -> io::Result<u64> {
+fn write_version_1(store: &Store, file: &mut CountingWriter<impl Write>) -> io::Result<u64> {
     file.write_all(TITLE)?;
     save(store, 1, file)?;
     file.write_all(&[0; BLOCK_BYTES as usize][(file.bytes % BLOCK_BYTES) as usize..])?;
@@ -169,7 +169,7 @@ fn check_hash(file: &mut (impl Read + Seek)) -> io::Result<()> {
         )));
     }
     file.rewind()?;
-    let (mut hashed, mut stated) = (Counted::new(io::sink(), true), Vec::new());
+    let (mut hashed, mut stated) = (CountingWriter::new(io::sink(), true), Vec::new());
     io::copy(&mut file.by_ref().take(end - HASH_BYTES), &mut hashed)?;
     file.take(HASH_BYTES).read_to_end(&mut stated)?;
     if stated != hashed.digest() {

@@ -6,13 +6,13 @@
 
 use super::entry::Entry;
 use super::history::Change;
-use super::keys::{Keys, Steps};
+use super::keys::{Keys, WorkBudget};
 use crate::api::interval::Interval;
 use crate::api::messages::{WatchCreate, filter};
 use std::sync::Arc;
 
 /// The maximum number of keys or changes to visit at a time on a thread that serves connections.
-pub const QUICK_STEPS: usize = 4096;
+pub const INLINE_STEPS_MAX: usize = 4096;
 /// The work limit for searching a watch's past events by key, which also bounds the number of
 /// events found.
 const SEARCH_STEPS_MAX: usize = 1 << 17;
@@ -42,7 +42,7 @@ impl Watch {
             && new.mod_revision() >= self.0.start_revision
     }
 
-    pub fn show(&self, change: &Change, keys: &Keys) -> Change {
+    pub fn to_event(&self, change: &Change, keys: &Keys) -> Change {
         Change {
             new: change.new.clone(),
             old: self.0.prev_kv.then(|| keys.before(change)).flatten(),
@@ -56,42 +56,42 @@ impl Watch {
         keys: &Keys,
     ) -> Vec<Change> {
         let wanted = changes.into_iter().filter(|change| self.wants(&change.new));
-        wanted.map(|change| self.show(change, keys)).collect()
+        wanted.map(|change| self.to_event(change, keys)).collect()
     }
 }
 
 /// The position of a lagging watch in the history.
 #[derive(Clone, Copy)]
-pub struct Behind {
+pub struct LaggingPosition {
     /// The next revision that the watch needs to read.
     pub next: i64,
     /// Whether searching by key proved too expensive for this watch, so that it scans the history
     /// sequentially.
-    is_busy: bool,
+    scans_sequentially: bool,
 }
 
-impl Behind {
+impl LaggingPosition {
     pub fn from(next: i64) -> Self {
         Self {
             next,
-            is_busy: false,
+            scans_sequentially: false,
         }
     }
 }
 
 /// A pending history read for one lagging watch. It owns a snapshot of the keys, so it runs without
 /// the state lock.
-pub struct Span {
+pub struct HistoryRead {
     pub watch: Arc<Watch>,
     keys: Keys,
-    behind: Behind,
+    behind: LaggingPosition,
 }
 
 /// The events read from the history for a watch, and the watch's position after them.
-pub type Read = (Vec<Change>, Behind);
+pub type Read = (Vec<Change>, LaggingPosition);
 
-impl Span {
-    pub fn new(watch: Arc<Watch>, keys: Keys, behind: Behind) -> Self {
+impl HistoryRead {
+    pub fn new(watch: Arc<Watch>, keys: Keys, behind: LaggingPosition) -> Self {
         Self {
             watch,
             keys,
@@ -106,42 +106,51 @@ impl Span {
 
     /// Reads the watch's next batch of events. Returns `None` if that would exceed the work limit
     /// `steps`.
-    pub fn read(&self, steps: &mut Steps) -> Option<Read> {
-        let Behind { next, mut is_busy } = self.behind;
-        if !is_busy && next > self.keys.compacted {
+    pub fn read(&self, steps: &mut WorkBudget) -> Option<Read> {
+        let LaggingPosition {
+            next,
+            mut scans_sequentially,
+        } = self.behind;
+        if !scans_sequentially && next > self.keys.compacted {
             let worthwhile = (self.changes_left() / CHANGES_PER_STEP).min(SEARCH_STEPS_MAX);
             let allowed = worthwhile.min(steps.0);
-            let mut left = Steps(allowed);
+            let mut left = WorkBudget(allowed);
             let found = self.keys.changes_of(self.watch.interval(), next, &mut left);
             steps.0 -= allowed - left.0;
             match found {
                 Ok(changes) => {
                     let events = self.watch.select(changes, &self.keys);
-                    return Some((events, Behind::from(self.keys.revision + 1)));
+                    return Some((events, LaggingPosition::from(self.keys.revision + 1)));
                 }
                 Err(_) if allowed < worthwhile => return None,
-                Err(_) => is_busy = true,
+                Err(_) => scans_sequentially = true,
             }
         }
         let (events, next) = self.read_in_order(steps)?;
-        Some((events, Behind { next, is_busy }))
+        Some((
+            events,
+            LaggingPosition {
+                next,
+                scans_sequentially,
+            },
+        ))
     }
 
     /// Scans a batch of whole revisions sequentially. Returns the matching events and the next
     /// revision to read, or `None` if `steps` runs out.
-    fn read_in_order(&self, steps: &mut Steps) -> Option<(Vec<Change>, i64)> {
+    fn read_in_order(&self, steps: &mut WorkBudget) -> Option<(Vec<Change>, i64)> {
         let (mut events, mut bytes, mut last) = (Vec::new(), 0, 0);
         let positions = self.keys.positions_from(self.behind.next);
         for (read, change) in self.keys.history().changes(positions).enumerate() {
             let revision = change.new.mod_revision();
-            if revision > last && (bytes > SPAN_BYTES || read >= QUICK_STEPS / 2) {
+            if revision > last && (bytes > SPAN_BYTES || read >= INLINE_STEPS_MAX / 2) {
                 return Some((events, revision));
             }
             steps.take(1).ok()?;
             last = revision;
             if self.watch.wants(&change.new) {
                 bytes += change.bytes();
-                events.push(self.watch.show(change, &self.keys));
+                events.push(self.watch.to_event(change, &self.keys));
             }
         }
         Some((events, self.keys.revision + 1))

@@ -20,19 +20,19 @@ pub struct Deadlines {
     ticked: (Duration, Instant),
     by_lease: HashMap<i64, Duration>,
     by_time: BTreeSet<(Duration, i64)>,
-    heard: HashMap<u64, Duration>,
+    last_contact: HashMap<u64, Duration>,
 }
 
 impl Deadlines {
     /// Creates the deadlines for a new leader, restarting every lease with its full TTL.
     pub fn new<'a>(epoch: u32, leases: impl Iterator<Item = &'a Lease>) -> Self {
-        let (by_lease, by_time, heard) = Default::default();
+        let (by_lease, by_time, last_contact) = Default::default();
         let mut deadlines = Self {
             epoch,
             ticked: (Duration::ZERO, Instant::now()),
             by_lease,
             by_time,
-            heard,
+            last_contact,
         };
         leases.for_each(|lease| deadlines.renew(lease));
         deadlines
@@ -47,7 +47,7 @@ impl Deadlines {
     }
 
     /// Returns the IDs of the leases that had expired as of the last tick.
-    pub fn ended(&self) -> impl Iterator<Item = i64> {
+    pub fn expired_leases(&self) -> impl Iterator<Item = i64> {
         self.by_time
             .range(..=(self.ticked.0, i64::MAX))
             .map(|(_, id)| *id)
@@ -55,7 +55,7 @@ impl Deadlines {
 
     /// Returns the remaining time of a lease, or `None` if it is unknown or expired. An expired
     /// lease must not be renewed, because its revocation may be in flight.
-    pub fn left(&self, id: i64) -> Option<Duration> {
+    pub fn time_left(&self, id: i64) -> Option<Duration> {
         self.by_lease
             .get(&id)
             .filter(|end| **end > self.ticked.0)
@@ -71,7 +71,7 @@ impl Deadlines {
 
     /// Starts or stops tracking a lease after a command that may have granted or revoked it.
     /// `lease` is `None` if it no longer exists.
-    pub fn follow(&mut self, id: i64, lease: Option<&Lease>) {
+    pub fn sync_lease(&mut self, id: i64, lease: Option<&Lease>) {
         match lease {
             None => self.forget(id),
             Some(lease) if !self.by_lease.contains_key(&id) => self.renew(lease),
@@ -85,12 +85,12 @@ impl Deadlines {
         }
     }
 
-    pub fn hear(&mut self, member: u64) {
-        self.heard.insert(member, self.now());
+    pub fn record_contact(&mut self, member: u64) {
+        self.last_contact.insert(member, self.now());
     }
 
     pub fn is_silent(&mut self, member: u64) -> bool {
         let now = self.now();
-        *self.heard.entry(member).or_insert(now) + HEARTBEAT_TIMEOUT < now
+        *self.last_contact.entry(member).or_insert(now) + HEARTBEAT_TIMEOUT < now
     }
 }

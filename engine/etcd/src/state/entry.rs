@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 /// The fixed overhead charged against the storage quota for each key version and lease. It affects
 /// the outcome of commands, so it must be the same on all members.
-pub const ITEM_BYTES: i64 = 256;
+pub const ITEM_OVERHEAD_BYTES: i64 = 256;
 
 // Layout of an entry: fixed fields at these offsets, then the key, the value and an optional lease
 // ID.
@@ -124,12 +124,12 @@ impl Entry {
     }
 
     pub fn bytes(&self) -> i64 {
-        (self.value_end() - KEY) as i64 + ITEM_BYTES
+        (self.value_end() - KEY) as i64 + ITEM_OVERHEAD_BYTES
     }
 
     /// Returns the size charged against the storage quota. Tombstones are free, because compaction
     /// retains the most recent ones, which could otherwise keep a store full forever.
-    pub fn counted_bytes(&self) -> i64 {
+    pub fn quota_bytes(&self) -> i64 {
         self.bytes() * i64::from(self.is_live())
     }
 

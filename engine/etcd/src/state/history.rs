@@ -144,7 +144,7 @@ impl History {
     }
 
     /// Computes the skip pointer for a new key version whose predecessor is at position `previous`.
-    fn jump_behind(&self, previous: u64) -> Jump {
+    fn compute_skip_pointer(&self, previous: u64) -> Jump {
         let to = |target: u64, versions| Jump {
             distance: (self.end - target) as u32,
             versions,
@@ -168,8 +168,10 @@ impl History {
             assert!(last.mod_revision() <= change.new.mod_revision());
         }
         let previous = (change.old.as_ref()).filter(|old| old.mod_revision() >= history_from);
-        let jump = previous.map_or(Jump::default(), |old| self.jump_behind(self.position(old)));
-        self.replaced_bytes += change.old.as_ref().map_or(0, Entry::counted_bytes);
+        let jump = previous.map_or(Jump::default(), |old| {
+            self.compute_skip_pointer(self.position(old))
+        });
+        self.replaced_bytes += change.old.as_ref().map_or(0, Entry::quota_bytes);
         let last = Arc::make_mut(&mut self.last);
         last.reserve_exact(BLOCK_LINKS as usize - last.len());
         last.push(Some(Link {

@@ -25,9 +25,9 @@ use std::ops::Range;
 const CHEAP_COUNT_STEPS: usize = 256;
 
 /// A work limit: the number of keys, subtrees and versions that an operation may still visit.
-pub struct Steps(pub usize);
+pub struct WorkBudget(pub usize);
 
-impl Steps {
+impl WorkBudget {
     pub fn take(&mut self, count: usize) -> Result<()> {
         self.0
             .checked_sub(count)
@@ -44,27 +44,27 @@ impl Steps {
 
 /// A wrapper that orders entries by lease ID and then by key.
 #[derive(Clone)]
-struct Leased(Entry);
+struct ByLease(Entry);
 
-impl Ord for Leased {
+impl Ord for ByLease {
     fn cmp(&self, other: &Self) -> Ordering {
         (self.0.lease(), self.0.key()).cmp(&(other.0.lease(), other.0.key()))
     }
 }
 
-impl PartialOrd for Leased {
+impl PartialOrd for ByLease {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Leased {
+impl PartialEq for ByLease {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Leased {}
+impl Eq for ByLease {}
 
 /// Bookkeeping for the data that compaction has discarded and that is freed incrementally.
 #[derive(Clone, Default)]
@@ -84,7 +84,7 @@ struct Garbage {
 pub struct Keys {
     latest: Tree,
     history: History,
-    leased: OrdSet<Leased>,
+    leased: OrdSet<ByLease>,
     garbage: Garbage,
     count_cache: CountCache,
     pub revision: i64,
@@ -144,21 +144,21 @@ impl Keys {
     /// Returns an upper bound on the number of steps in one full scan of the keys.
     pub fn scan_steps(&self) -> usize {
         let Range { start, end } = self.history.positions();
-        self.latest.known() + (end - start) as usize
+        self.latest.entry_count() + (end - start) as usize
     }
 
     /// Returns the work limit for one operation. The limit is inflated while compacted data has yet
     /// to be freed.
-    pub fn steps_max(&self) -> Steps {
-        Steps::for_scans_of(self.scan_steps())
+    pub fn steps_max(&self) -> WorkBudget {
+        WorkBudget::for_scans_of(self.scan_steps())
     }
 
     /// Returns a conservative work limit, which never exceeds what [`Self::steps_max`] will be once
     /// all compacted data is freed.
-    pub fn conservative_steps(&self) -> Steps {
+    pub fn conservative_steps(&self) -> WorkBudget {
         match self.unswept() {
             0 => self.steps_max(),
-            _ => Steps::for_scans_of(self.live()),
+            _ => WorkBudget::for_scans_of(self.live()),
         }
     }
 
@@ -167,7 +167,7 @@ impl Keys {
     }
 
     /// Returns the latest version of every live key, in key order.
-    pub fn all(&self) -> impl Iterator<Item = &Entry> {
+    pub fn live_entries(&self) -> impl Iterator<Item = &Entry> {
         self.latest.entries().filter(|entry| entry.is_live())
     }
 
@@ -214,15 +214,17 @@ impl Keys {
     ///
     /// Each key and each uncompacted tombstone costs exactly one step. This must be identical on
     /// all members and in all releases.
-    pub fn scan_now(
+    pub fn scan_current(
         &self,
         keys: Interval<'_>,
-        steps: &mut Steps,
+        steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry),
     ) -> Result<()> {
         self.walk(keys, |met| {
             match met {
-                Visited::Group(group) if group.live == 0 && group.changed < self.compacted => {
+                Visited::Group(group)
+                    if group.live_keys == 0 && group.written_revision < self.compacted =>
+                {
                     return Ok(WalkAction::Skip);
                 }
                 Visited::Key(entry) if !is_garbage(entry, self.compacted) => {
@@ -241,18 +243,20 @@ impl Keys {
         &self,
         keys: Interval<'_>,
         revision: i64,
-        steps: &mut Steps,
+        steps: &mut WorkBudget,
         mut visit: impl FnMut(&Entry) -> bool,
     ) -> Result<()> {
         self.assert_readable(revision);
         self.walk(keys, |met| {
             Ok(match met {
-                Visited::Group(group) if group.live == 0 && group.flipped <= revision => {
+                Visited::Group(group)
+                    if group.live_keys == 0 && group.created_or_deleted_revision <= revision =>
+                {
                     steps.take(1)?;
                     WalkAction::Skip
                 }
                 Visited::Group(_) => WalkAction::Enter,
-                Visited::Key(latest) => match self.back_to(latest, revision, steps)? {
+                Visited::Key(latest) => match self.version_at(latest, revision, steps)? {
                     Some(entry) if !visit(entry) => WalkAction::Stop,
                     _ => WalkAction::Enter,
                 },
@@ -261,7 +265,12 @@ impl Keys {
     }
 
     /// Counts the keys in a range as of `revision`, which must not be compacted.
-    pub fn count(&self, keys: Interval<'_>, revision: i64, steps: &mut Steps) -> Result<usize> {
+    pub fn count(
+        &self,
+        keys: Interval<'_>,
+        revision: i64,
+        steps: &mut WorkBudget,
+    ) -> Result<usize> {
         self.assert_readable(revision);
         // Do not cache counts for the current revision, which a running Txn can still change.
         if revision == self.revision || keys.1.is_empty() || !keys.has(keys.0) {
@@ -290,17 +299,19 @@ impl Keys {
         &self,
         keys: Interval<'_>,
         revision: i64,
-        steps: &mut Steps,
+        steps: &mut WorkBudget,
     ) -> Result<usize> {
         let mut count = 0;
         self.walk(keys, |met| {
             steps.take(1)?;
             count += match met {
-                Visited::Group(group) if group.flipped > revision => return Ok(WalkAction::Enter),
-                Visited::Group(group) => group.live,
+                Visited::Group(group) if group.created_or_deleted_revision > revision => {
+                    return Ok(WalkAction::Enter);
+                }
+                Visited::Group(group) => group.live_keys,
                 Visited::Key(entry) if entry.mod_revision() <= revision => entry.is_live().into(),
                 Visited::Key(entry) if entry.is_live() && entry.create_revision() <= revision => 1,
-                Visited::Key(entry) => self.back_to(entry, revision, steps)?.is_some().into(),
+                Visited::Key(entry) => self.version_at(entry, revision, steps)?.is_some().into(),
             };
             Ok(WalkAction::Skip)
         })?;
@@ -309,11 +320,11 @@ impl Keys {
 
     /// Returns the version that `from`'s key had at `revision`, or `None` if the key did not exist
     /// then.
-    fn back_to<'a>(
+    fn version_at<'a>(
         &'a self,
         from: &'a Entry,
         revision: i64,
-        steps: &mut Steps,
+        steps: &mut WorkBudget,
     ) -> Result<Option<&'a Entry>> {
         let mut entry = Some(from);
         steps.take(1)?;
@@ -336,14 +347,16 @@ impl Keys {
         &self,
         keys: Interval<'_>,
         revision: i64,
-        steps: &mut Steps,
+        steps: &mut WorkBudget,
     ) -> Result<Vec<&Change>> {
         assert!(revision > self.compacted);
         let mut changes = Vec::new();
         self.walk(keys, |met| {
             steps.take(1)?;
             let mut next = match met {
-                Visited::Group(group) if group.changed < revision => return Ok(WalkAction::Skip),
+                Visited::Group(group) if group.written_revision < revision => {
+                    return Ok(WalkAction::Skip);
+                }
                 Visited::Group(_) => None,
                 Visited::Key(entry) => Some(entry),
             };
@@ -365,7 +378,7 @@ impl Keys {
     pub fn before(&self, Change { new, old }: &Change) -> Option<Entry> {
         let has_one = new.version() != 1 && new.mod_revision() > self.compacted;
         let old = old.as_ref().filter(|_| has_one)?;
-        self.back_to(old, new.mod_revision() - 1, &mut Steps(usize::MAX))
+        self.version_at(old, new.mod_revision() - 1, &mut WorkBudget(usize::MAX))
             .ok()?
             .cloned()
     }
@@ -385,7 +398,7 @@ impl Keys {
             lease,
             ..Fields::default()
         };
-        let all = self.leased.range(Leased(Entry::new(fields, 0))..);
+        let all = self.leased.range(ByLease(Entry::new(fields, 0))..);
         all.map(|leased| &leased.0)
             .take_while(move |entry| entry.lease() == lease)
     }
@@ -416,12 +429,12 @@ impl Keys {
         let old = old.filter(|old| !is_garbage(old, self.compacted));
         let live = old.clone().filter(Entry::is_live);
         if let Some(old) = live.as_ref().filter(|old| old.lease() != 0) {
-            self.leased.remove(&Leased(old.clone()));
+            self.leased.remove(&ByLease(old.clone()));
         }
         if new.lease() != 0 {
-            self.leased.insert(Leased(new.clone()));
+            self.leased.insert(ByLease(new.clone()));
         }
-        self.bytes += new.counted_bytes();
+        self.bytes += new.quota_bytes();
         self.revision = self.revision.max(new.mod_revision());
         if new.mod_revision() >= self.history_from {
             self.history.push(Change { new, old }, self.history_from);
@@ -430,7 +443,7 @@ impl Keys {
     }
 
     /// Inserts a key version from a snapshot or another store, preserving its revisions.
-    pub fn adopt(&mut self, kv: &KeyValue) {
+    pub fn import_version(&mut self, kv: &KeyValue) {
         self.write(&kv.key, |_, number| Entry::new(kv.into(), number));
     }
 
@@ -514,8 +527,8 @@ impl Keys {
         for entry in old {
             let copy = Entry::new(entry.fields(), entry.number());
             let (_, copy) = self.latest.write(entry.key(), |_| copy);
-            if self.leased.remove(&Leased(entry)).is_some() {
-                self.leased.insert(Leased(copy));
+            if self.leased.remove(&ByLease(entry)).is_some() {
+                self.leased.insert(ByLease(copy));
             }
         }
         next
@@ -547,13 +560,13 @@ impl Keys {
             if entry.mod_revision() >= self.history_from {
                 assert!(self.history.change_of(entry).new.is(entry));
             }
-            bytes += entry.counted_bytes();
+            bytes += entry.quota_bytes();
         }
         assert_eq!(self.bytes, bytes, "the quota counts each version once");
 
-        let leased = self.all().filter(|entry| entry.lease() != 0);
+        let leased = self.live_entries().filter(|entry| entry.lease() != 0);
         assert_eq!(self.leased.len(), leased.count(), "leased keys are indexed");
-        for Leased(entry) in &self.leased {
+        for ByLease(entry) in &self.leased {
             assert!(
                 entry.lease() != 0 && self.get(entry.key()).is_some_and(|live| live.is(entry)),
                 "the lease index holds only the latest versions of leased keys"

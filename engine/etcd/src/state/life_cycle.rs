@@ -120,7 +120,7 @@ impl Membership {
     }
 
     /// Returns the members for which the leader may have a step to take.
-    pub fn unsettled(&self) -> Vec<u64> {
+    pub fn members_needing_action(&self) -> Vec<u64> {
         let seated = self.roster.seats.iter().map(|seat| &seat.id);
         let mut ids = Vec::from_iter(BTreeSet::from_iter(seated.chain(&self.voters).copied()));
         ids.retain(|id| {

@@ -217,7 +217,7 @@ impl StateMachine for Machine {
         if let Some(deadlines) = deadlines {
             command
                 .leases()
-                .for_each(|id| deadlines.follow(id, store.leases.get(&id)));
+                .for_each(|id| deadlines.sync_lease(id, store.leases.get(&id)));
         }
         match (&outcome, &command.login) {
             (Ok(_), Some(login)) => state.sessions.add(login),
@@ -289,9 +289,9 @@ impl StateMachine for Machine {
             return listing.encode_to_vec();
         }
         let deadlines = state.deadlines.as_mut().expect("this member leads");
-        deadlines.hear(question.member);
+        deadlines.record_contact(question.member);
         let mut renew = |id| match state.store.leases.get(&id) {
-            Some(lease) if deadlines.left(id).is_some() => {
+            Some(lease) if deadlines.time_left(id).is_some() => {
                 deadlines.renew(lease);
                 lease.ttl
             }
@@ -304,7 +304,7 @@ impl StateMachine for Machine {
         let (ttl, granted_ttl) = match state.store.leases.get(&id) {
             _ if question.renews => (renew(id), 0),
             Some(lease) => (
-                deadlines.left(id).unwrap_or_default().as_secs() as i64,
+                deadlines.time_left(id).unwrap_or_default().as_secs() as i64,
                 lease.ttl,
             ),
             None => (-1, 0),

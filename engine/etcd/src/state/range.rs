@@ -1,16 +1,16 @@
 //! Finds, filters and sorts the keys of a Range.
 
 use super::entry::Entry;
-use super::keys::{Keys, Steps};
-use super::shown::Shown;
+use super::keys::{Keys, WorkBudget};
+use super::shown::FieldSelection;
 use crate::api::error::Result;
 use crate::api::interval::Interval;
 use crate::api::messages::{RangeRequest, order, sort};
 
 #[derive(Debug, Default, PartialEq)]
-pub struct Found {
+pub struct RangeResult {
     pub entries: Vec<Entry>,
-    pub shown: Shown,
+    pub shown: FieldSelection,
     pub count: i64,
     pub more: bool,
 }
@@ -31,7 +31,7 @@ pub fn limit_of(range: &RangeRequest) -> usize {
 /// Returns an upper bound on the number of entries that [`find`] collects for `range`.
 pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
     let interval = Interval(&range.key, &range.range_end);
-    let now = (keys.count(interval, keys.revision, &mut Steps(usize::MAX))).expect("no limit");
+    let now = (keys.count(interval, keys.revision, &mut WorkBudget(usize::MAX))).expect("no limit");
     let later = match range.revision {
         ..=0 => 0..0,
         revision => keys.positions_from(revision + 1),
@@ -44,7 +44,7 @@ pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
     }
 }
 
-pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut Steps) -> Result<Found> {
+pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut WorkBudget) -> Result<RangeResult> {
     let (limit, is_sorted) = (limit_of(range), is_sorted(range));
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
     let (interval, revision) = (
@@ -96,11 +96,11 @@ pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut Steps) -> Result<Foun
     entries.truncate(limit);
     entries.shrink_to(16);
     let shown = match (range.keys_only, range.sort_target) {
-        (false, _) => Shown::All,
-        (true, sort::VALUE) => Shown::NoValue,
-        (true, _) => Shown::NoValueOrLease,
+        (false, _) => FieldSelection::All,
+        (true, sort::VALUE) => FieldSelection::NoValue,
+        (true, _) => FieldSelection::NoValueOrLease,
     };
-    Ok(Found {
+    Ok(RangeResult {
         entries,
         shown,
         count: count as i64,

@@ -59,7 +59,7 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
         message.extend((fields.encoded_len() as u32).to_be_bytes());
         fields.encode(&mut message);
         out.write_all(&message)?;
-        bytes += entry.counted_bytes();
+        bytes += entry.quota_bytes();
     }
     // The sizes can differ: a version that was written and replaced within the compaction revision
     // is retained but not counted.
@@ -99,10 +99,10 @@ pub fn load(input: &mut dyn Read) -> io::Result<Store> {
     while let Some(kv) = read::<KeyValue>(input)? {
         check(kv.mod_revision <= revision && (last < history_from || last <= kv.mod_revision))?;
         last = kv.mod_revision;
-        store.keys.adopt(&kv);
+        store.keys.import_version(&kv);
     }
     store.keys.compact(compacted);
-    check(store.keys.bytes <= store.keys.versions().map(Entry::counted_bytes).sum::<i64>())?;
+    check(store.keys.bytes <= store.keys.versions().map(Entry::quota_bytes).sum::<i64>())?;
     if auth_revision > 0 {
         store.auth = Auth::of(
             has_auth,

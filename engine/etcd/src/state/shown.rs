@@ -4,20 +4,20 @@ use super::entry::{Entry, Fields};
 use super::history::Change;
 use crate::api::framing::Format;
 use crate::api::messages::{Event, KeyValue, event};
-use crate::api::reply::{Field, Reply, Show, WHOLE_BYTES, begin_field, field_len};
+use crate::api::reply::{EAGER_ENCODING_BYTES, Field, Reply, Show, begin_field, field_len};
 use bytes::Bytes;
 use std::mem::take;
 
 /// Selects which fields of a key-value pair are included in a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub enum Shown {
+pub enum FieldSelection {
     #[default]
     All,
     NoValue,
     NoValueOrLease,
 }
 
-impl Shown {
+impl FieldSelection {
     fn fields(self, entry: &Entry) -> Fields<'_> {
         let all = entry.fields();
         Fields {
@@ -31,7 +31,7 @@ impl Shown {
     }
 }
 
-impl Show<Entry> for Shown {
+impl Show<Entry> for FieldSelection {
     fn encoded_len(&self, entry: &Entry) -> usize {
         self.fields(entry).encoded_len()
     }
@@ -47,7 +47,7 @@ impl Show<Entry> for Shown {
             lease: fields.lease,
             ..all
         };
-        let large = |part: &mut Bytes| (part.len() > WHOLE_BYTES).then(|| take(part));
+        let large = |part: &mut Bytes| (part.len() > EAGER_ENCODING_BYTES).then(|| take(part));
         let (key, value) = (large(&mut kv.key), large(&mut kv.value));
         Reply::of(format, &kv)
             .with_bytes(Field::One(1, "key"), key)
@@ -108,7 +108,7 @@ impl Show<Change> for AsEvent {
 
     fn reply(&self, format: Format, change: &Change) -> Reply {
         entries(change).fold(Reply::of(format, &head(change)), |reply, (field, entry)| {
-            reply.with_replies(field, vec![Shown::All.reply(format, entry)])
+            reply.with_replies(field, vec![FieldSelection::All.reply(format, entry)])
         })
     }
 }

@@ -23,14 +23,14 @@ impl Spans {
             };
             (key.clone(), end)
         });
-        Self::joined(with_end.collect())
+        Self::merge_overlapping(with_end.collect())
     }
 
     pub fn union<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
-        Self::joined(all.flat_map(|one| one.0.iter().cloned()).collect())
+        Self::merge_overlapping(all.flat_map(|one| one.0.iter().cloned()).collect())
     }
 
-    fn joined(mut all: Vec<(Bytes, End)>) -> Self {
+    fn merge_overlapping(mut all: Vec<(Bytes, End)>) -> Self {
         all.sort();
         all.dedup_by(|(key, end), (_, earlier_end)| {
             let touches = *earlier_end >= End::Before(key.clone());

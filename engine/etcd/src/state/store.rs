@@ -6,7 +6,7 @@
 //! error for its caller, and must never stop the state machine.
 
 use super::auth::{Auth, AuthChange};
-use super::entry::ITEM_BYTES;
+use super::entry::ITEM_OVERHEAD_BYTES;
 use super::keys::Keys;
 use super::rights::{Access, Caller};
 use super::roster::{Roster, RosterChange};
@@ -27,7 +27,7 @@ const OVERSHOOT_BYTES: i64 = 16 << 20;
 const ALARMS_MAX: usize = 64;
 /// The number of revisions that a restore skips when the new revision cannot be derived from the
 /// wall clock.
-const RESTORE_BUMP: i64 = 1_000_000_000;
+const RESTORE_REVISION_BUMP: i64 = 1_000_000_000;
 /// The lowest log offset that a restore derives from the wall clock. Such offsets advance by four
 /// million per second.
 const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
@@ -38,7 +38,7 @@ const FIRST_CLOCK_OFFSET: i64 = 2_000_000_000_000_000;
 const OFFSETS_PER_REVISION: i64 = 16;
 /// The maximum additional revision bump when a restored backup is already ahead of the
 /// clock-derived revision. It corresponds to about 11 days.
-const AHEAD_PERIOD: i64 = 250_000_000_000;
+const EXTRA_REVISION_BUMP_MAX: i64 = 250_000_000_000;
 /// The lowest revision that a restore can have derived from the clock.
 pub const FIRST_CLOCK_REVISION: i64 = 1_000_000_000_000;
 /// The values of `--bump-revision` that are a guess at how far the lost cluster has come.
@@ -127,7 +127,7 @@ pub struct Store {
 impl Store {
     /// Returns the size of the store as charged against the storage quota.
     pub fn bytes(&self) -> i64 {
-        self.keys.bytes + self.leases.len() as i64 * ITEM_BYTES
+        self.keys.bytes + self.leases.len() as i64 * ITEM_OVERHEAD_BYTES
     }
 
     /// Returns whether the CORRUPT alarm is active, which blocks all changes to keys and leases.
@@ -165,14 +165,14 @@ impl Store {
         Error::FROZEN.unless(!self.is_frozen() || !command.writes())?;
         if let Some(op) = command.op() {
             let mut plan = self.plan(op)?;
-            self.check_quota(plan.growth, command.quota)?;
+            self.check_quota(plan.quota_growth, command.quota)?;
             return Ok(plan.run(op, &mut self.keys));
         } else if let Some(Revision { revision }) = command.compact {
             Error::COMPACTED.unless(revision > self.keys.compacted)?;
             Error::FUTURE.unless(revision <= self.keys.revision)?;
             self.keys.compact(revision);
         } else if let Some(grant) = &command.grant {
-            self.check_quota(ITEM_BYTES, command.quota)?;
+            self.check_quota(ITEM_OVERHEAD_BYTES, command.quota)?;
             self.grant(grant.id, grant.ttl)?;
         } else if let Some(lease) = &command.revoke {
             self.revoke(lease.id)?;
@@ -240,9 +240,9 @@ impl Store {
         let by_clock = (offset - FIRST_CLOCK_OFFSET) / OFFSETS_PER_REVISION;
         let rise = match self.cluster.bump {
             Some(bump) => bump,
-            None if by_clock < 0 => RESTORE_BUMP,
+            None if by_clock < 0 => RESTORE_REVISION_BUMP,
             None if by_clock > saved => by_clock - saved,
-            None => RESTORE_BUMP + by_clock % AHEAD_PERIOD,
+            None => RESTORE_REVISION_BUMP + by_clock % EXTRA_REVISION_BUMP_MAX,
         };
         let revision = saved + rise;
         if std::mem::replace(&mut self.keys.revision, revision) < revision {
@@ -308,7 +308,7 @@ impl Store {
             assert!((TTL_MIN..=TTL_MAX).contains(&lease.ttl));
             assert!((1..=self.cluster.grants).contains(&lease.serial));
         }
-        for entry in self.keys.all() {
+        for entry in self.keys.live_entries() {
             assert!(
                 entry.lease() == 0 || self.leases.contains_key(&entry.lease()),
                 "no key outlives its lease"

@@ -13,36 +13,38 @@ use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
 /// The maximum number of entries or children in a tree node.
-const WIDTH: usize = 32;
+const FANOUT: usize = 32;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Summary {
     /// The number of keys in the subtree, excluding tombstones.
-    pub live: usize,
+    pub live_keys: usize,
     /// An upper bound on the last revision at which a key in the subtree was created or deleted.
-    pub flipped: i64,
+    pub created_or_deleted_revision: i64,
     /// An upper bound on the last revision at which a key in the subtree was written.
-    pub changed: i64,
+    pub written_revision: i64,
 }
 
 impl Summary {
     fn of(entry: &Entry) -> Self {
-        let changed = entry.mod_revision();
+        let written_revision = entry.mod_revision();
         Self {
-            live: entry.is_live().into(),
-            flipped: match entry.is_live() {
+            live_keys: entry.is_live().into(),
+            created_or_deleted_revision: match entry.is_live() {
                 true => entry.create_revision(),
-                false => changed,
+                false => written_revision,
             },
-            changed,
+            written_revision,
         }
     }
 
     fn and(self, other: Self) -> Self {
         Self {
-            live: self.live + other.live,
-            flipped: self.flipped.max(other.flipped),
-            changed: self.changed.max(other.changed),
+            live_keys: self.live_keys + other.live_keys,
+            created_or_deleted_revision: self
+                .created_or_deleted_revision
+                .max(other.created_or_deleted_revision),
+            written_revision: self.written_revision.max(other.written_revision),
         }
     }
 }
@@ -74,7 +76,7 @@ enum Node {
 struct Subtree {
     /// The separator key: an inclusive lower bound for this subtree, and an exclusive upper bound
     /// for its left sibling. Ignored for the first child of a node.
-    floor: Arc<[u8]>,
+    separator_key: Arc<[u8]>,
     summary: Summary,
     node: Arc<Node>,
 }
@@ -84,19 +86,19 @@ fn place_in(entries: &[Entry], key: &[u8]) -> Result<usize, usize> {
 }
 
 fn child_index(subtrees: &[Subtree], key: &[u8]) -> usize {
-    subtrees[1..].partition_point(|subtree| *subtree.floor <= *key)
+    subtrees[1..].partition_point(|subtree| *subtree.separator_key <= *key)
 }
 
 /// Inserts `item` at index `at`. If the node is full, splits it and returns the upper part.
 fn insert<T>(items: &mut Vec<T>, at: usize, item: T) -> Option<Vec<T>> {
-    if items.len() < WIDTH {
-        items.reserve_exact(WIDTH - items.len());
+    if items.len() < FANOUT {
+        items.reserve_exact(FANOUT - items.len());
         items.insert(at, item);
         return None;
     }
     // Split unevenly on append, so that sequential inserts leave the nodes nearly full.
-    let cut = if at == WIDTH { WIDTH - 2 } else { WIDTH / 2 };
-    let mut upper = Vec::with_capacity(WIDTH);
+    let cut = if at == FANOUT { FANOUT - 2 } else { FANOUT / 2 };
+    let mut upper = Vec::with_capacity(FANOUT);
     upper.extend(items.drain(cut..));
     match at.checked_sub(cut) {
         Some(at) => upper.insert(at, item),
@@ -168,12 +170,12 @@ pub type Written = (Option<Entry>, Entry);
 
 impl Subtree {
     fn of(node: Node) -> Self {
-        let floor = match &node {
+        let separator_key = match &node {
             Node::Leaf(entries) => entries.first().map_or(&[][..], Entry::key).into(),
-            Node::Inner(subtrees) => Arc::clone(&subtrees[0].floor),
+            Node::Inner(subtrees) => Arc::clone(&subtrees[0].separator_key),
         };
         Self {
-            floor,
+            separator_key,
             summary: node.summary(),
             node: node.into(),
         }
@@ -210,7 +212,7 @@ impl Subtree {
             self.summary = self.node.summary();
         } else {
             self.summary = self.summary.and(Summary::of(&new));
-            self.summary.live -= usize::from(old.as_ref().is_some_and(Entry::is_live));
+            self.summary.live_keys -= usize::from(old.as_ref().is_some_and(Entry::is_live));
         }
         ((old, new), upper.map(Self::of))
     }
@@ -228,7 +230,7 @@ impl Subtree {
                 subtrees[at].remove_tombstone(key);
                 if subtrees[at].node.len() == 0 {
                     subtrees.remove(at);
-                } else if subtrees[at].node.len() < WIDTH / 2 {
+                } else if subtrees[at].node.len() < FANOUT / 2 {
                     join_if_small(subtrees, at + 1);
                     join_if_small(subtrees, at);
                 }
@@ -238,11 +240,15 @@ impl Subtree {
 
     /// Checks the node sizes, separator keys and summaries, and returns the subtree's height.
     fn check_invariants(&self) -> usize {
-        assert!(self.node.len() <= WIDTH, "no node is overfull");
+        assert!(self.node.len() <= FANOUT, "no node is overfull");
         let actual = self.node.summary();
-        assert_eq!(self.summary.live, actual.live, "key counts are exact");
+        assert_eq!(
+            self.summary.live_keys, actual.live_keys,
+            "key counts are exact"
+        );
         assert!(
-            self.summary.flipped >= actual.flipped && self.summary.changed >= actual.changed,
+            self.summary.created_or_deleted_revision >= actual.created_or_deleted_revision
+                && self.summary.written_revision >= actual.written_revision,
             "a summary's revisions are upper bounds"
         );
         let Node::Inner(children) = &*self.node else {
@@ -254,7 +260,7 @@ impl Subtree {
             let below = left.node.entries().last().expect("no child is empty");
             let above = right.node.entries().next().expect("no child is empty");
             assert!(
-                *below.key() < *right.floor && *right.floor <= *above.key(),
+                *below.key() < *right.separator_key && *right.separator_key <= *above.key(),
                 "a separator key lies between its two subtrees"
             );
         }
@@ -266,7 +272,7 @@ impl Subtree {
 /// quarters of a node.
 fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
     let pair = subtrees.get(upper.saturating_sub(1)..=upper);
-    if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= WIDTH * 3 / 4) {
+    if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= FANOUT * 3 / 4) {
         return;
     }
     let (taken, lower) = (subtrees.remove(upper), &mut subtrees[upper - 1]);
@@ -277,7 +283,7 @@ fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
     ) {
         (Node::Leaf(entries), Node::Leaf(more)) => entries.extend(more),
         (Node::Inner(subtrees), Node::Inner(mut more)) => {
-            more[0].floor = taken.floor;
+            more[0].separator_key = taken.separator_key;
             subtrees.extend(more);
         }
         _ => unreachable!("all leaves have the same depth"),
@@ -287,26 +293,26 @@ fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
 #[derive(Clone)]
 pub struct Tree {
     root: Subtree,
-    known: usize,
+    entry_count: usize,
 }
 
 impl Default for Tree {
     fn default() -> Self {
         Self {
             root: Subtree::of(Node::Leaf(Vec::new())),
-            known: 0,
+            entry_count: 0,
         }
     }
 }
 
 impl Tree {
     /// Returns the number of entries in the tree, including tombstones.
-    pub fn known(&self) -> usize {
-        self.known
+    pub fn entry_count(&self) -> usize {
+        self.entry_count
     }
 
     pub fn live(&self) -> usize {
-        self.root.summary.live
+        self.root.summary.live_keys
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Entry> {
@@ -347,13 +353,13 @@ impl Tree {
         if let Some(upper) = upper {
             self.root = Subtree::of(Node::Inner(vec![self.root.clone(), upper]));
         }
-        self.known += usize::from(written.0.is_none());
+        self.entry_count += usize::from(written.0.is_none());
         written
     }
 
     pub fn remove_tombstone(&mut self, key: &[u8]) {
         self.root.remove_tombstone(key);
-        self.known -= 1;
+        self.entry_count -= 1;
         while let Node::Inner(subtrees) = &*self.root.node
             && let [only] = &subtrees[..]
         {
@@ -364,7 +370,7 @@ impl Tree {
     /// Panics unless the tree is sorted and balanced, and its summaries match its entries.
     pub(super) fn check_invariants(&self) {
         self.root.check_invariants();
-        assert_eq!(self.entries().count(), self.known);
+        assert_eq!(self.entries().count(), self.entry_count);
         let keys = self.entries().map(Entry::key);
         assert!(
             keys.is_sorted_by(|a, b| a < b),

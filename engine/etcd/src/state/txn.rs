@@ -5,9 +5,9 @@
 //! writes of one operation share a revision. A large Range is deferred with a snapshot of the keys,
 //! so that it does not block the state machine.
 
-use super::entry::{Entry, Fields, ITEM_BYTES};
-use super::keys::{Keys, Steps};
-use super::range::{Found, entries_max, find};
+use super::entry::{Entry, Fields, ITEM_OVERHEAD_BYTES};
+use super::keys::{Keys, WorkBudget};
+use super::range::{RangeResult, entries_max, find};
 use crate::api::error::{Error, Result};
 use crate::api::interval::Interval;
 use crate::api::messages::{Compare, Op, RangeRequest, RequestOp, TxnRequest, result, target};
@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 
 /// The work limit for reads under the state lock. Longer reads are deferred and run on a snapshot
 /// of the keys.
-const QUICK_STEPS: usize = 512;
+const INLINE_STEPS_MAX: usize = 512;
 
 /// The result of an operation, and the store's revision after it.
 #[derive(Debug, PartialEq)]
@@ -27,7 +27,7 @@ pub struct Outcome {
 #[derive(Debug, PartialEq)]
 pub enum Effect {
     None,
-    Range(Found),
+    Range(RangeResult),
     /// A large Range that has not run yet, with a snapshot of the keys. Only the member that
     /// responds to the client executes it.
     Deferred(Box<(Keys, RangeRequest)>),
@@ -39,12 +39,12 @@ pub enum Effect {
 pub struct Plan {
     /// Whether the compares of each Txn succeeded, including nested Txns, in execution order.
     branches: VecDeque<bool>,
-    steps: Steps,
+    steps: WorkBudget,
     /// The revision assigned to all writes of the operation.
     revision: i64,
     puts: usize,
     /// The number of bytes that the operation's puts need from the storage quota.
-    pub growth: i64,
+    pub quota_growth: i64,
 }
 
 fn branch(txn: &TxnRequest, succeeded: bool) -> impl Iterator<Item = Op<'_>> {
@@ -80,7 +80,7 @@ impl Plan {
     pub fn of(
         op: Op<'_>,
         keys: &Keys,
-        steps: Steps,
+        steps: WorkBudget,
         has_lease: &impl Fn(i64) -> bool,
     ) -> Result<Self> {
         let mut plan = Self {
@@ -88,14 +88,14 @@ impl Plan {
             steps,
             revision: keys.revision + 1,
             puts: 0,
-            growth: 0,
+            quota_growth: 0,
         };
         match op {
             Op::Range(range) => _ = keys.readable(range.revision)?,
             Op::Delete(_) => {}
             _ => plan.add(op, keys, has_lease)?,
         }
-        plan.steps = Steps(QUICK_STEPS);
+        plan.steps = WorkBudget(INLINE_STEPS_MAX);
         Ok(plan)
     }
 
@@ -109,9 +109,9 @@ impl Plan {
             Op::Put(put) => {
                 Error::NO_LEASE.unless(put.lease == 0 || has_lease(put.lease))?;
                 self.puts += 1;
-                self.growth += (put.key.len() + put.value.len()) as i64 + ITEM_BYTES;
+                self.quota_growth += (put.key.len() + put.value.len()) as i64 + ITEM_OVERHEAD_BYTES;
                 if put.ignore_value || put.ignore_lease {
-                    self.growth += keys.get(&put.key).ok_or(Error::KEY_NOT_FOUND)?.bytes();
+                    self.quota_growth += keys.get(&put.key).ok_or(Error::KEY_NOT_FOUND)?.bytes();
                 }
                 Ok(())
             }
@@ -119,7 +119,7 @@ impl Plan {
             Op::Delete(delete) => {
                 // The delete may also visit each key that this Txn has put.
                 self.steps.take(self.puts)?;
-                keys.scan_now(
+                keys.scan_current(
                     Interval(&delete.key, &delete.range_end),
                     &mut self.steps,
                     |_| (),
@@ -129,7 +129,7 @@ impl Plan {
                 let mut succeeded = true;
                 for compare in &txn.compare {
                     let (interval, mut all) = (Interval(&compare.key, &compare.range_end), None);
-                    keys.scan_now(interval, &mut self.steps, |entry| {
+                    keys.scan_current(interval, &mut self.steps, |entry| {
                         all = Some(all != Some(false) && holds(compare, entry.fields()));
                     })?;
                     succeeded &= all.unwrap_or_else(|| holds(compare, Fields::default()));
@@ -172,7 +172,7 @@ impl Plan {
             }
             Op::Delete(delete) => {
                 let (interval, mut old) = (Interval(&delete.key, &delete.range_end), Vec::new());
-                keys.scan_now(interval, &mut Steps(usize::MAX), |entry| {
+                keys.scan_current(interval, &mut WorkBudget(usize::MAX), |entry| {
                     old.push(entry.clone())
                 })
                 .expect("no limit");
@@ -209,16 +209,18 @@ impl Outcome {
     /// Returns whether building the response would take too long for a thread that serves
     /// connections.
     pub fn is_long(&self) -> bool {
-        self.keys() > QUICK_STEPS
+        self.keys() > INLINE_STEPS_MAX
     }
 
     /// Returns the number of items in the response. This is an upper bound if it includes a
     /// deferred Range.
     pub fn keys(&self) -> usize {
         match &self.effect {
-            Effect::Range(Found { entries, .. }) | Effect::Delete(_, entries) => entries.len(),
+            Effect::Range(RangeResult { entries, .. }) | Effect::Delete(_, entries) => {
+                entries.len()
+            }
             Effect::Deferred(deferred) => {
-                entries_max(&deferred.0, &deferred.1).max(QUICK_STEPS + 1)
+                entries_max(&deferred.0, &deferred.1).max(INLINE_STEPS_MAX + 1)
             }
             Effect::Txn(_, all) => all.iter().map(|one| 1 + one.keys()).sum(),
             Effect::Put(_) | Effect::None => 1,
@@ -227,7 +229,7 @@ impl Outcome {
 
     /// Executes all deferred Ranges under one shared work limit. If `steps` is `None`, the first
     /// Range sets the default limit.
-    pub fn complete(&mut self, steps: &mut Option<Steps>) -> Result<()> {
+    pub fn complete(&mut self, steps: &mut Option<WorkBudget>) -> Result<()> {
         match &mut self.effect {
             Effect::Deferred(deferred) => {
                 let (keys, range) = &**deferred;

@@ -99,7 +99,7 @@ impl Index {
 
     /// Returns the watches whose ranges contain `key`. May include false positives that share the
     /// key's first 256 bytes.
-    pub fn near(&self, key: &[u8]) -> impl Iterator<Item = Name> {
+    pub fn containing(&self, key: &[u8]) -> impl Iterator<Item = Name> {
         let lengths = self.0.range(..=key.len());
         let buckets = lengths.filter_map(|(&length, all)| Some((length, all.get(&key[..length])?)));
         buckets.flat_map(|(length, bucket)| bucket.names(key, length == key.len()))

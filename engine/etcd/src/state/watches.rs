@@ -11,7 +11,7 @@
 //! store. It becomes synced when it reaches the end of the history, and is cancelled if compaction
 //! overtakes it.
 
-use super::catch_up::{Behind, Span, Watch};
+use super::catch_up::{HistoryRead, LaggingPosition, Watch};
 use super::history::Change;
 use super::keys::Keys;
 use super::store::FIRST_CLOCK_REVISION;
@@ -50,7 +50,7 @@ fn bytes_of(watch: &Watch) -> usize {
 }
 
 /// Adds a watch to, or removes it from, the index of watches that receive live events.
-fn list(index: &mut Index, stream: u64, Watch(watch): &Watch, is_listed: bool) {
+fn set_indexed(index: &mut Index, stream: u64, Watch(watch): &Watch, is_listed: bool) {
     index.set(
         &watch.key,
         &watch.range_end,
@@ -66,7 +66,7 @@ struct Stream {
     next_id: i64,
     queues: BTreeMap<i64, Vec<Change>>,
     queued_bytes: i64,
-    behind: BTreeMap<i64, Behind>,
+    lagging: BTreeMap<i64, LaggingPosition>,
     /// The ID of the lagging watch that last read the history, used for round-robin scheduling.
     last_served: i64,
     /// The IDs of the watches that have had events since the last periodic progress notification.
@@ -76,14 +76,14 @@ struct Stream {
 
 /// The pending responses of a watch stream, to be sent in field order.
 #[derive(Default)]
-pub struct Due {
+pub struct PendingResponses {
     /// The authorization error, if a watch has lost its permission. All other fields are then
     /// empty.
-    pub refused: Option<Error>,
+    pub auth_error: Option<Error>,
     pub queued: Vec<(Arc<Watch>, Vec<Change>)>,
     /// A history read for one lagging watch. The caller must execute it and then call
     /// [`Watches::advance`].
-    pub span: Option<Span>,
+    pub history_read: Option<HistoryRead>,
     /// A watch that was cancelled by compaction, as `(watch ID, oldest available revision)`.
     pub compacted: Option<(i64, i64)>,
     /// The IDs of the watches to notify that they have all events up to `revision`. The ID -1 means
@@ -116,7 +116,7 @@ impl Watches {
         [
             self.streams.len(),
             sum(|stream| stream.watches.len()),
-            sum(|stream| stream.behind.len()),
+            sum(|stream| stream.lagging.len()),
         ]
     }
 
@@ -135,7 +135,7 @@ impl Watches {
         stream
             .watches
             .values()
-            .for_each(|watch| list(&mut self.index, number, watch, false));
+            .for_each(|watch| set_indexed(&mut self.index, number, watch, false));
         self.watch_bytes -= stream.watch_bytes;
         self.queued_bytes -= stream.queued_bytes;
     }
@@ -175,10 +175,10 @@ impl Watches {
         }
         let id = watch.0.watch_id;
         if (1..=keys.revision).contains(&start) || is_of_lost_history(start, keys) {
-            stream.behind.insert(id, Behind::from(start));
+            stream.lagging.insert(id, LaggingPosition::from(start));
             stream.wake.notify_one();
         } else {
-            list(&mut self.index, number, &watch, true);
+            set_indexed(&mut self.index, number, &watch, true);
         }
         stream.watch_bytes += bytes_of(&watch);
         self.watch_bytes += bytes_of(&watch);
@@ -203,14 +203,18 @@ impl Watches {
 
     /// Returns each watch in the stream that starts at or before `revision`, with the revision up
     /// to which its events have been delivered.
-    pub fn reached(&self, number: u64, revision: i64) -> impl Iterator<Item = (&Watch, i64)> {
+    pub fn delivered_revisions(
+        &self,
+        number: u64,
+        revision: i64,
+    ) -> impl Iterator<Item = (&Watch, i64)> {
         let stream = &self.streams[&number];
         let all = stream.watches.iter();
         let begun = all.filter(move |(_, watch)| watch.0.start_revision <= revision);
         begun.map(move |(id, watch)| {
             let queued = stream.queues.get(id).and_then(|queue| queue.first());
             let next = queued.map(|change| change.new.mod_revision());
-            let next = next.or(stream.behind.get(id).map(|behind| behind.next));
+            let next = next.or(stream.lagging.get(id).map(|behind| behind.next));
             (&**watch, next.map_or(revision, |next| next - 1))
         })
     }
@@ -218,10 +222,10 @@ impl Watches {
     fn remove(&mut self, number: u64, id: i64) -> Option<()> {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = stream.watches.remove(&id)?;
-        list(&mut self.index, number, &watch, false);
+        set_indexed(&mut self.index, number, &watch, false);
         stream.queues.remove(&id);
         stream.active.remove(&id);
-        stream.behind.remove(&id);
+        stream.lagging.remove(&id);
         stream.watch_bytes -= bytes_of(&watch);
         self.watch_bytes -= bytes_of(&watch);
         Some(())
@@ -235,7 +239,7 @@ impl Watches {
         }
         for change in keys.history().changes(positions) {
             let mut full = Vec::new();
-            for (number, id) in self.index.near(change.new.key()) {
+            for (number, id) in self.index.containing(change.new.key()) {
                 let stream = self.streams.get_mut(&number).expect(OPEN);
                 let watch = &stream.watches[&id];
                 if !watch.wants(&change.new) {
@@ -245,7 +249,7 @@ impl Watches {
                     full.push((number, id));
                     continue;
                 }
-                let shown = watch.show(change, keys);
+                let shown = watch.to_event(change, keys);
                 stream.queued_bytes += shown.bytes();
                 self.queued_bytes += shown.bytes();
                 stream.queues.entry(id).or_default().push(shown);
@@ -261,7 +265,7 @@ impl Watches {
     pub fn on_replaced(&mut self, known: i64) {
         let keeping_up = self.streams.iter().flat_map(|(number, stream)| {
             let ids = stream.watches.keys();
-            let ids = ids.filter(|id| !stream.behind.contains_key(id));
+            let ids = ids.filter(|id| !stream.lagging.contains_key(id));
             ids.map(|id| (*number, *id))
         });
         for name in Vec::from_iter(keeping_up) {
@@ -272,7 +276,7 @@ impl Watches {
     fn leave_behind(&mut self, (number, id): Name, from: i64) {
         let stream = self.streams.get_mut(&number).expect(OPEN);
         let watch = &stream.watches[&id];
-        list(&mut self.index, number, watch, false);
+        set_indexed(&mut self.index, number, watch, false);
         // Drop a partially queued revision, because responses must contain whole revisions.
         stream
             .queues
@@ -280,17 +284,17 @@ impl Watches {
             .or_default()
             .retain(|change| change.new.mod_revision() < from);
         let next = from.max(watch.0.start_revision);
-        stream.behind.insert(id, Behind::from(next));
+        stream.lagging.insert(id, LaggingPosition::from(next));
         stream.wake.notify_one();
     }
 
     /// Takes the pending responses of stream `number`, and lets one lagging watch make progress.
     /// Must not be called while a snapshot is being loaded.
-    pub fn take_due(&mut self, number: u64, keys: &Keys, progress: Progress) -> Due {
+    pub fn take_due(&mut self, number: u64, keys: &Keys, progress: Progress) -> PendingResponses {
         let stream = self.streams.get_mut(&number).expect(OPEN);
-        let mut due = Due {
+        let mut due = PendingResponses {
             revision: keys.revision,
-            ..Due::default()
+            ..PendingResponses::default()
         };
         self.queued_bytes -= take(&mut stream.queued_bytes);
         stream.active.extend(stream.queues.keys());
@@ -301,8 +305,8 @@ impl Watches {
         );
         due.progress = stream.progress(progress, keys.revision);
         let later = (Bound::Excluded(stream.last_served), Bound::Unbounded);
-        let next = stream.behind.range(later).next();
-        let Some((&id, &behind)) = next.or(stream.behind.first_key_value()) else {
+        let next = stream.lagging.range(later).next();
+        let Some((&id, &behind)) = next.or(stream.lagging.first_key_value()) else {
             return due;
         };
         stream.last_served = id;
@@ -314,20 +318,20 @@ impl Watches {
         }
         let (watch, left) = (&stream.watches[&id], keys.positions_from(behind.next));
         if left.end - left.start > LAST_CHANGES {
-            due.span = Some(Span::new(Arc::clone(watch), keys.clone(), behind));
+            due.history_read = Some(HistoryRead::new(Arc::clone(watch), keys.clone(), behind));
             return due;
         }
         let changes = watch.select(keys.history().changes(left), keys);
         due.queued.push((Arc::clone(watch), changes));
-        stream.behind.remove(&id);
-        list(&mut self.index, number, watch, true);
+        stream.lagging.remove(&id);
+        set_indexed(&mut self.index, number, watch, true);
         due
     }
 
     /// Updates the position of a lagging watch after it has read part of the history.
-    pub fn advance(&mut self, number: u64, id: i64, behind: Behind) {
+    pub fn advance(&mut self, number: u64, id: i64, behind: LaggingPosition) {
         let stream = self.streams.get_mut(&number).expect(OPEN);
-        *stream.behind.get_mut(&id).expect("it is behind") = behind;
+        *stream.lagging.get_mut(&id).expect("it is behind") = behind;
     }
 }
 
@@ -341,12 +345,12 @@ impl Stream {
         match progress {
             Progress::None => Vec::new(),
             Progress::Requested => Vec::from_iter(
-                (self.behind.is_empty() && begun.count() == self.watches.len().max(1))
+                (self.lagging.is_empty() && begun.count() == self.watches.len().max(1))
                     .then_some(-1),
             ),
             Progress::Periodic => {
                 let mut busy = take(&mut self.active);
-                busy.extend(self.behind.keys());
+                busy.extend(self.lagging.keys());
                 begun
                     .filter(|watch| watch.progress_notify && !busy.contains(&watch.watch_id))
                     .map(|watch| watch.watch_id)

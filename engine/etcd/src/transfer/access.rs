@@ -22,7 +22,7 @@ pub struct Access {
 }
 
 /// Quotes `text` as a single shell argument, if necessary.
-fn quoted(text: &str) -> String {
+fn shell_quote(text: &str) -> String {
     let is_plain = |one: char| one.is_ascii_alphanumeric() || "/.:_-".contains(one);
     match text.chars().all(is_plain) {
         true => text.to_owned(),
@@ -39,12 +39,12 @@ impl Access {
     /// Connects to `url`, and logs in if a user is configured and the server has authentication
     /// enabled.
     pub async fn connect(&self, url: &str) -> Result<Client, String> {
-        let [cert, key, authority] =
+        let [cert, key, ca_file] =
             [&self.cert, &self.key, &self.cacert].map(|path| path.clone().unwrap_or_default());
         let files = Files {
             cert,
             key,
-            authority,
+            ca_file,
             ..Files::default()
         };
         let mut client = (Client::connect(url, &files).await)
@@ -70,13 +70,13 @@ impl Access {
             ("user", name),
         ];
         let flags = (flags.into_iter())
-            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", quoted(value?))));
+            .filter_map(|(flag, value)| Some(format!(" --{flag} {}", shell_quote(value?))));
         format!("etcdctl{}", flags.collect::<String>())
     }
 }
 
 /// Formats a server error, adding a hint about `--user` if logging in would help.
-pub fn explained(error: &Error) -> String {
+pub fn with_login_hint(error: &Error) -> String {
     match [Error::NO_LOGIN, Error::DENIED].contains(error) {
         true => format!("{error}. Pass a user with the root role in --user"),
         false => error.to_string(),

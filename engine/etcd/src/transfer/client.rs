@@ -22,7 +22,7 @@ use tokio::time::timeout;
 const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The errors that indicate an expired auth token. Such a call had no effect, so it is safe to
 /// retry.
-const TOKEN_ENDED: [Error; 2] = [Error::INVALID_TOKEN, Error::OLD_TOKEN];
+const TOKEN_EXPIRED_ERRORS: [Error; 2] = [Error::INVALID_TOKEN, Error::OLD_TOKEN];
 
 #[derive(Clone)]
 pub struct Client {
@@ -174,7 +174,7 @@ impl Client {
         attempt: impl Fn() -> F,
     ) -> Result<T> {
         match attempt().await {
-            Err(error) if self.login.is_some() && TOKEN_ENDED.contains(&error) => {
+            Err(error) if self.login.is_some() && TOKEN_EXPIRED_ERRORS.contains(&error) => {
                 self.renew_token().await?;
                 attempt().await
             }

@@ -25,7 +25,7 @@ use tokio::time::timeout;
 pub const ALL: Bytes = Bytes::from_static(&[0]);
 const PAGE_BYTES: i64 = 16 << 20;
 /// How long the source must be unchanged before its writers are considered stopped.
-const QUIET: Duration = Duration::from_secs(3);
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
 /// The catch-up duration below which the copy is close enough to freeze the source. After
 /// `ROUNDS_MAX` rounds, the source is frozen regardless.
 const SHORT_ROUND: Duration = Duration::from_millis(200);
@@ -74,7 +74,9 @@ async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
             End::AtOnce => {}
             End::Quiet => {
                 let mut changes = Changes::after(source, &keys).await?;
-                while let Ok(taken) = timeout(QUIET, changes.take(&mut keys)).await {
+                while let Ok(taken) =
+                    timeout(QUIET_PERIOD, changes.apply_next_events(&mut keys)).await
+                {
                     taken?;
                     progress.show(format_args!(
                         "following the changes, at revision {}. Stop the writers to finish",
@@ -126,7 +128,7 @@ async fn read_keys(source: &Client) -> Result<Keys> {
         Progress::default(),
     );
     loop {
-        page.kvs.iter().for_each(|kv| keys.adopt(kv));
+        page.kvs.iter().for_each(|kv| keys.import_version(kv));
         progress.show(format_args!("copied {} of {total} keys", keys.live()));
         let Some(last) = page.kvs.last().filter(|_| page.more) else {
             return Ok(keys);
@@ -160,7 +162,7 @@ impl Changes {
     }
 
     /// Waits for the next batch of watch events and applies it to `keys`.
-    async fn take(&mut self, keys: &mut Keys) -> Result<()> {
+    async fn apply_next_events(&mut self, keys: &mut Keys) -> Result<()> {
         loop {
             let response: WatchResponse = self.0.next().await?.ok_or(Error::STOPPED)?;
             Error::COMPACTED.unless(response.compact_revision == 0)?;
@@ -170,7 +172,7 @@ impl Changes {
             }
             // A delete event has the same fields as a tombstone.
             let versions = response.events.iter().flat_map(|event| &event.kv);
-            versions.for_each(|kv| keys.adopt(kv));
+            versions.for_each(|kv| keys.import_version(kv));
             keys.compact(keys.revision);
             keys.sweep(u64::MAX);
             return Ok(());
@@ -182,7 +184,7 @@ impl Changes {
     async fn catch_up(&mut self, source: &Client, keys: &mut Keys) -> Result<()> {
         let revision = header(source).await?.revision;
         while keys.revision < revision {
-            self.take(keys).await?;
+            self.apply_next_events(keys).await?;
         }
         Ok(())
     }
@@ -192,7 +194,7 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
     let LeasesResponse { leases, .. } = source.call("Lease/LeaseLeases", &Empty {}).await?;
     let used: BTreeSet<i64> = store
         .keys
-        .all()
+        .live_entries()
         .map(|entry| entry.lease())
         .filter(|id| *id != 0)
         .collect();

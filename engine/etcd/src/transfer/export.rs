@@ -58,7 +58,7 @@ pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outco
 /// Locks depend on the creation order of leased keys. That order is therefore preserved, and keys
 /// with different leases never share a revision.
 async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
-    let mut entries: Vec<&Entry> = store.keys.all().collect();
+    let mut entries: Vec<&Entry> = store.keys.live_entries().collect();
     entries.sort_by_key(|entry| (entry.lease() != 0, entry.create_revision()));
     let (mut rest, mut progress) = (&entries[..], Progress::default());
     let mut ungranted: BTreeSet<i64> = store.leases.keys().copied().collect();

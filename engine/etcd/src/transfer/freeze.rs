@@ -1,7 +1,7 @@
 //! Blocks all writes to a cluster by raising the CORRUPT alarm. Reads, watches and backups keep
 //! working.
 
-use super::access::{Access, explained};
+use super::access::{Access, with_login_hint};
 use super::client::Client;
 use crate::api::error::{
     Error, FAILED_PRECONDITION, INVALID_ARGUMENT, PERMISSION_DENIED, Result, UNIMPLEMENTED,
@@ -68,7 +68,7 @@ impl Freeze {
         result.map_err(|error| {
             let text = format!(
                 "raising the CORRUPT alarm has failed: {}",
-                explained(&error)
+                with_login_hint(&error)
             );
             Error::new(error.code, text)
         })?;
@@ -123,7 +123,9 @@ impl Freeze {
             let client = self.access.connect(&self.url).await?;
             let request = self.request(action::DEACTIVATE);
             let call = client.call::<AlarmResponse>("Maintenance/Alarm", &request);
-            call.await.map(drop).map_err(|error| explained(&error))
+            call.await
+                .map(drop)
+                .map_err(|error| with_login_hint(&error))
         };
         for _ in 1..THAW_TRIES {
             if let Ok(Ok(())) = timeout(THAW_TIMEOUT, once()).await {

@@ -16,13 +16,16 @@ const IN_FLIGHT_MAX: usize = 1024;
 pub struct Leases<'a> {
     target: &'a Client,
     /// The renewal schedule, as `(next renewal time, lease ID)`.
-    due: Mutex<BTreeSet<(Instant, i64)>>,
+    renewal_schedule: Mutex<BTreeSet<(Instant, i64)>>,
 }
 
 impl<'a> Leases<'a> {
     pub fn at(target: &'a Client) -> Self {
-        let due = Mutex::default();
-        Self { target, due }
+        let renewal_schedule = Mutex::default();
+        Self {
+            target,
+            renewal_schedule,
+        }
     }
 
     pub async fn grant(&self, &Lease { id, ttl, .. }: &Lease) -> Result<()> {
@@ -53,7 +56,7 @@ impl<'a> Leases<'a> {
 
     fn plan(&self, renewed: Instant, id: i64, ttl: i64) {
         let pause = Duration::from_secs(ttl.unsigned_abs()) / 3;
-        self.due.lock().insert((renewed + pause, id));
+        self.renewal_schedule.lock().insert((renewed + pause, id));
     }
 
     async fn renew(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
@@ -63,7 +66,7 @@ impl<'a> Leases<'a> {
 
     async fn renew_once(&self, is_due: impl Fn(Instant) -> bool) -> Result<()> {
         let due = Vec::from_iter(
-            self.due
+            self.renewal_schedule
                 .lock()
                 .iter()
                 .copied()
@@ -84,7 +87,7 @@ impl<'a> Leases<'a> {
                 let ended =
                     || Error::new(UNAVAILABLE, format!("lease {id:x} could not be renewed"));
                 let ttl = ttl.ok_or_else(ended)?;
-                self.due.lock().remove(&(at, id));
+                self.renewal_schedule.lock().remove(&(at, id));
                 self.plan(sent, id, ttl);
             }
         }

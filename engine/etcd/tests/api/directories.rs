@@ -16,7 +16,7 @@ fn data(members: &Members, name: &str) -> PathBuf {
 }
 
 /// Starts a cluster, and copies the folder of member 0 between the writes of `a` and `b`.
-fn copied(count: u16) -> Members {
+fn cluster_with_copy(count: u16) -> Members {
     let mut members = Members::new(count, "")
         .detection(FailureDetection::Default)
         .started();
@@ -30,7 +30,7 @@ fn copied(count: u16) -> Members {
 
 #[test]
 fn a_copy_restores_a_single_member_and_a_removal_wipes_it() {
-    let mut members = copied(1);
+    let mut members = cluster_with_copy(1);
     for (script, keys) in [
         (PUT_BACK, "[a]"),
         (PUT_ON_NEW_DISK, "[a]"),
@@ -47,7 +47,7 @@ fn a_copy_restores_a_single_member_and_a_removal_wipes_it() {
 
 #[test]
 fn a_copy_in_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
-    let mut members = copied(3);
+    let mut members = cluster_with_copy(3);
     for script in [PUT_BACK, PUT_ON_NEW_DISK] {
         members.cluster.kill_all(&[0, 1]).unwrap();
         members.shell(&format!("{script}; rm m0.log"));
@@ -65,7 +65,7 @@ fn a_copy_in_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
 
 #[test]
 fn a_copy_at_another_peer_url_stays_untouched_while_its_member_is_listed() {
-    let mut members = copied(3);
+    let mut members = cluster_with_copy(3);
     members.shell("mkdir drill; cp -r copy drill/member");
     let words = members
         .words(0)
@@ -124,7 +124,7 @@ fn a_copy_from_the_run_that_a_crash_ended_is_recognized() {
 
 #[test]
 fn empty_members_found_no_cluster_beside_a_waiting_copy() {
-    let mut members = copied(3);
+    let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell(&format!("{PUT_ON_NEW_DISK}; rm -r m1.etcd m2.etcd"));
     members.start(0);
@@ -142,7 +142,7 @@ fn empty_members_found_no_cluster_beside_a_waiting_copy() {
 
 #[test]
 fn whole_directories_keep_their_votes_and_a_last_copy_can_be_forced() {
-    let mut members = copied(3);
+    let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell("for dir in m?.etcd; do cp -r $dir moved; rm -r $dir; mv moved $dir; done");
     members.start_all();
@@ -158,7 +158,7 @@ fn whole_directories_keep_their_votes_and_a_last_copy_can_be_forced() {
 
 #[test]
 fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
-    let mut members = copied(1);
+    let mut members = cluster_with_copy(1);
     for member in [1, 2] {
         add(&members, &members.session(0), member, false);
         join(&mut members, member);
@@ -185,7 +185,7 @@ fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
 
 #[test]
 fn files_that_were_copied_over_newer_ones_are_refused_with_the_way_out() {
-    let mut members = copied(1);
+    let mut members = cluster_with_copy(1);
     members.stop(0);
     members.shell("cp -r copy/. m0.etcd/member");
     assert_has(

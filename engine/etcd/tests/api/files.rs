@@ -24,7 +24,7 @@ fn read(file: &[u8], checks_hash: bool) -> Result<Store, String> {
     (backup.map(|backup| backup.store)).map_err(|error| error.to_string())
 }
 
-fn filled(count: usize, bytes: usize) -> Store {
+fn filled_store(count: usize, bytes: usize) -> Store {
     let mut store = Store::default();
     for number in 0..count {
         let put = PutRequest {
@@ -95,7 +95,7 @@ fn a_file_keeps_history_leases_and_quota_of_any_store() {
 fn no_branch_has_a_single_child() {
     // Each value fills a leaf page, and a branch page holds about a hundred children.
     for count in (1..4).chain(96..104).chain(196..202) {
-        let store = filled(count, 9000);
+        let store = filled_store(count, 9000);
         let file = file_of(&store);
         assert_eq!(Plan::of(&store, 2).unwrap().bytes, file.len() as u64);
         assert_eq!(branches(&file).is_empty(), count == 1);
@@ -106,7 +106,7 @@ fn no_branch_has_a_single_child() {
 
 #[test]
 fn a_damaged_file_gets_its_place_and_leaves_the_directory_empty() {
-    let (members, sound) = (Members::new(1, ""), file_of(&filled(3, 9000)));
+    let (members, sound) = (Members::new(1, ""), file_of(&filled_store(3, 9000)));
     fs::create_dir(members.path("new")).unwrap();
     let restore = |file: &[u8], more: &str| {
         fs::write(members.path("file"), file).unwrap();

@@ -6,17 +6,17 @@ use bytes::Bytes;
 use quorate_etcd::api::error::Error;
 use quorate_etcd::api::interval::Interval;
 use quorate_etcd::api::messages::*;
-use quorate_etcd::state::catch_up::{Behind, Span, Watch};
-use quorate_etcd::state::keys::{Keys, Steps};
+use quorate_etcd::state::catch_up::{HistoryRead, LaggingPosition, Watch};
+use quorate_etcd::state::keys::{Keys, WorkBudget};
 use quorate_etcd::state::machine::Machine;
-use quorate_etcd::state::range::{Found, find};
+use quorate_etcd::state::range::{RangeResult, find};
 use quorate_etcd::state::store::{Command, Store};
 use quorate_etcd::state::watch_index::Index;
 use std::sync::Arc;
 
 fn put(keys: &mut Keys, key: &str) {
     let (old, revision) = (keys.get(key.as_bytes()), keys.revision + 1);
-    keys.adopt(&KeyValue {
+    keys.import_version(&KeyValue {
         key: key.to_owned().into(),
         create_revision: old.map_or(revision, |old| old.create_revision()),
         mod_revision: revision,
@@ -25,14 +25,14 @@ fn put(keys: &mut Keys, key: &str) {
     });
 }
 
-fn filled(count: usize) -> Keys {
+fn filled_keys(count: usize) -> Keys {
     let mut keys = Keys::default();
     (0..count).for_each(|number| put(&mut keys, &format!("k{number:06}")));
     keys
 }
 
-fn measured(keys: &Keys, range: &RangeRequest) -> (Found, usize) {
-    let mut steps = Steps(usize::MAX);
+fn find_counting_steps(keys: &Keys, range: &RangeRequest) -> (RangeResult, usize) {
+    let mut steps = WorkBudget(usize::MAX);
     (find(keys, range, &mut steps).unwrap(), usize::MAX - steps.0)
 }
 
@@ -41,7 +41,7 @@ fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
     let mut range: RangeRequest = message("{key: k, end: l, limit: 100}");
     range.revision = revision;
     let pages = (0..count / 100).map(|page| {
-        let (found, steps) = measured(keys, &range);
+        let (found, steps) = find_counting_steps(keys, &range);
         assert_eq!(found.count as usize, count - 100 * page);
         range.key = [found.entries[99].key(), &[0]].concat().into();
         steps
@@ -52,7 +52,7 @@ fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
 #[test]
 fn the_pages_of_a_list_cost_what_its_keys_cost() {
     let [few, many] = [3000, 30_000].map(|count| {
-        let mut keys = filled(count);
+        let mut keys = filled_keys(count);
         let (revision, now) = (keys.revision, list(&keys, 0, count));
         assert!(now.iter().all(|steps| *steps < 300), "{now:?}");
         // Simulate deletions and insertions across the whole range during a paginated list.
@@ -73,7 +73,7 @@ fn a_read_of_any_version_costs_the_logarithm_of_their_number() {
         (0..20_000).for_each(|_| put(&mut keys, "a"));
         for revision in (keys.compacted.max(2)..=keys.revision).step_by(7) {
             range.revision = revision;
-            let (found, steps) = measured(&keys, &range);
+            let (found, steps) = find_counting_steps(&keys, &range);
             assert_eq!(found.entries[0].mod_revision(), revision);
             assert!(steps <= 3 * 15, "{steps} steps at {revision}");
         }
@@ -85,7 +85,7 @@ fn a_read_of_any_version_costs_the_logarithm_of_their_number() {
 #[test]
 fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
     let mut store = Store {
-        keys: filled(5000),
+        keys: filled_keys(5000),
         ..Store::default()
     };
     let delete = message::<DeleteRequest>("{key: k, end: l}").into();
@@ -111,7 +111,7 @@ fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
 /// have not been freed yet.
 #[test]
 fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
-    let mut keys = filled(10_000);
+    let mut keys = filled_keys(10_000);
     keys.compact(5002);
     // The limit is 4 * (10,000 + 5,000) + 1,000,000.
     for (scans, error) in [(106, None), (107, Some(Error::TOO_MANY_OPS))] {
@@ -130,14 +130,14 @@ fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
 
 #[test]
 fn a_watch_resumes_at_the_cost_of_its_own_events() {
-    let mut keys = filled(20_000);
+    let mut keys = filled_keys(20_000);
     let start = keys.revision + 1;
     (0..30_000).for_each(|number| put(&mut keys, &format!("other/{}", number % 3000)));
     put(&mut keys, "k000007");
     for request in ["{key: k000007}", "{key: k, end: l}"] {
         let watch = Arc::new(Watch(message(request)));
-        let span = Span::new(watch, keys.clone(), Behind::from(start));
-        let (events, behind) = span.read(&mut Steps(300)).expect(request);
+        let span = HistoryRead::new(watch, keys.clone(), LaggingPosition::from(start));
+        let (events, behind) = span.read(&mut WorkBudget(300)).expect(request);
         assert_eq!((events.len(), behind.next), (1, keys.revision + 1));
     }
 }
@@ -161,7 +161,7 @@ fn a_write_visits_only_the_watches_of_its_key() {
             index.set(&watches[id].0, &watches[id].1, (0, id as i64), is_listed);
         }
         for key in (0..100).map(|_| key(1)) {
-            let mut found = Vec::from_iter(index.near(&key).map(|(_, id)| id as usize));
+            let mut found = Vec::from_iter(index.containing(&key).map(|(_, id)| id as usize));
             found.sort_unstable();
             let listed = ids.clone().filter(|id| is_listed || id % step != 0);
             let wanted = listed.filter(|id| Interval(&watches[*id].0, &watches[*id].1).has(&key));

@@ -71,7 +71,7 @@ impl Model {
     /// Returns how many more voters can fail. A negative number means that there is no majority.
     fn tolerance(&self) -> isize {
         let counted = (0..HOSTS).filter(|host| self.fetches(*host) && self.holds_vote(*host));
-        spare(counted.count(), self.votes.len())
+        failure_tolerance(counted.count(), self.votes.len())
     }
 
     /// Returns the tolerance that an installer concludes from the list and the health checks.
@@ -84,7 +84,7 @@ impl Model {
             self.fetches(*host)
                 && own.is_some_and(|own| !self.view.lacks_vote(own.id, self.holds_vote(*host)))
         };
-        spare((0..HOSTS).filter(is_healthy).count(), voters.len())
+        failure_tolerance((0..HOSTS).filter(is_healthy).count(), voters.len())
     }
 
     fn listed_id(&self, host: usize) -> Option<u64> {
@@ -156,7 +156,7 @@ impl Model {
     fn lead(&mut self, host: usize, hears_old: bool, is_removal_overdue: bool) {
         let Some(id) = self
             .listed_id(host)
-            .filter(|id| self.view.unsettled().contains(id))
+            .filter(|id| self.view.members_needing_action().contains(id))
         else {
             return;
         };
@@ -238,13 +238,13 @@ impl Model {
         assert_eq!(Vec::from_iter(voters.map(|one| one.id)), self.view.voters);
         assert_eq!(
             self.shown_tolerance(),
-            spare(self.votes.len(), self.votes.len()),
+            failure_tolerance(self.votes.len(), self.votes.len()),
             "{self:?}"
         );
     }
 }
 
-fn spare(healthy: usize, voters: usize) -> isize {
+fn failure_tolerance(healthy: usize, voters: usize) -> isize {
     healthy.cast_signed() - (voters / 2 + 1).cast_signed()
 }
 

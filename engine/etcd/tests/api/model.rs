@@ -8,10 +8,10 @@ use quorate_etcd::api::interval::Interval;
 use quorate_etcd::api::messages::*;
 use quorate_etcd::api::reply::{Field, Reply};
 use quorate_etcd::api::schema::Json;
-use quorate_etcd::state::catch_up::{Behind, Span, Watch};
+use quorate_etcd::state::catch_up::{HistoryRead, LaggingPosition, Watch};
 use quorate_etcd::state::entry::Entry;
 use quorate_etcd::state::history::Change;
-use quorate_etcd::state::keys::{Keys, Steps};
+use quorate_etcd::state::keys::{Keys, WorkBudget};
 use quorate_etcd::state::range::find;
 use quorate_etcd::state::saved::{load, save};
 use quorate_etcd::state::shown::AsEvent;
@@ -19,7 +19,7 @@ use quorate_etcd::state::store::{Command, Store};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-fn saved(store: &Store) -> Vec<u8> {
+fn snapshot_bytes(store: &Store) -> Vec<u8> {
     let mut bytes = Vec::new();
     save(store, 1, &mut bytes).unwrap();
     bytes
@@ -44,10 +44,13 @@ fn no_outcome_size_or_saved_byte_depends_on_the_sweep() {
                 assert_eq!(other.apply(&command), outcome, "seed {seed}");
                 other.check_invariants();
                 assert_eq!(other.bytes(), eager.bytes(), "seed {seed}");
-                assert!(saved(other) == saved(&eager), "seed {seed}");
+                assert!(
+                    snapshot_bytes(other) == snapshot_bytes(&eager),
+                    "seed {seed}"
+                );
             }
             if round % 100 == 99 {
-                slow = load(&mut &saved(&slow)[..]).unwrap();
+                slow = load(&mut &snapshot_bytes(&slow)[..]).unwrap();
             }
         }
         assert!(lazy.keys.unswept() > 100);
@@ -75,7 +78,7 @@ impl Model {
         } else if live.is_none() {
             return;
         }
-        keys.adopt(&kv);
+        keys.import_version(&kv);
         versions.push(kv);
     }
 
@@ -108,7 +111,7 @@ fn check_list(keys: &Keys, model: &Model, random: &mut Random, interval: Interva
     let all = model.at(interval, range.revision);
     let mut rest = &all[..];
     loop {
-        let found = find(keys, &range, &mut Steps(usize::MAX)).unwrap();
+        let found = find(keys, &range, &mut WorkBudget(usize::MAX)).unwrap();
         assert_eq!(found.count as usize, rest.len());
         let page = rest.split_off(..rest.len().min(range.limit as usize));
         assert!(
@@ -134,10 +137,10 @@ fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interv
         range_end: interval.1.to_vec().into(),
         ..WatchCreate::default()
     }));
-    let (mut behind, mut events) = (Behind::from(start), Vec::new());
+    let (mut behind, mut events) = (LaggingPosition::from(start), Vec::new());
     while behind.next <= keys.revision {
-        let span = Span::new(Arc::clone(&watch), keys.clone(), behind);
-        let (changes, next) = span.read(&mut Steps(usize::MAX)).unwrap();
+        let span = HistoryRead::new(Arc::clone(&watch), keys.clone(), behind);
+        let (changes, next) = span.read(&mut WorkBudget(usize::MAX)).unwrap();
         events.extend(changes.iter().map(|change| change.new.kv()));
         behind = next;
     }
@@ -181,7 +184,7 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
                 check_watch(&keys, &model, &mut random, Interval(key, end));
             }
             let all = model.at(Interval(&[0], &[0]), view.1);
-            assert!(view.0.all().map(Entry::kv).eq(all));
+            assert!(view.0.live_entries().map(Entry::kv).eq(all));
         }
         for number in 0..5000 {
             model.write(&mut keys, key(number), number == 4999);

@@ -12,7 +12,7 @@ use std::net::{TcpListener, TcpStream};
 use std::time::Duration;
 use std::{fs, thread};
 
-fn filled() -> Members {
+fn filled_cluster() -> Members {
     let members = Members::new(1, "").started();
     members
         .session(0)
@@ -22,7 +22,7 @@ fn filled() -> Members {
 
 #[test]
 fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
-    let parts = filled()
+    let parts = filled_cluster()
         .session(0)
         .download::<SnapshotResponse>("Maintenance/Snapshot", &Empty {})
         .unwrap();
@@ -98,7 +98,11 @@ fn restored_revision(members: &Members, member: u16) -> i64 {
 
 #[test]
 fn an_import_keeps_revisions_and_an_export_keeps_leases() {
-    let (old, new, last) = (filled(), Members::new(1, ""), Members::new(1, "").started());
+    let (old, new, last) = (
+        filled_cluster(),
+        Members::new(1, ""),
+        Members::new(1, "").started(),
+    );
     old.session(0).fill(300, 10);
     new.run(&format!("import --from {} file", old.url(0)))
         .unwrap();
@@ -151,7 +155,7 @@ const FROZEN: &str = "put {key: z} => 15 corrupt cluster";
 
 #[test]
 fn an_import_that_freezes_loses_no_acknowledged_write() {
-    let (old, new) = (filled(), Members::new(1, ""));
+    let (old, new) = (filled_cluster(), Members::new(1, ""));
     let writer = old.session(0);
     let (said, last) = thread::scope(|scope| {
         let put = move |number| writer.call(&format!("put {{key: c, value: {number}}}"));
@@ -188,7 +192,7 @@ fn stalling_relay(listener: TcpListener, port: u16) {
 
 #[test]
 fn a_failure_or_a_signal_ends_only_the_own_alarm() {
-    let (old, target) = (filled(), Members::new(1, "").started());
+    let (old, target) = (filled_cluster(), Members::new(1, "").started());
     let mut source = old.session(0);
     source.run("put {key: a, value: stall} \n alarm {action: 1, memberID: 5, alarm: 1}");
     let export = |to: &str| {

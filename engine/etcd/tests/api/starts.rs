@@ -165,7 +165,7 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
         let client = block_on(Client::connect(
             &members.url(0),
             &Files {
-                authority: members.path("ca.pem"),
+                ca_file: members.path("ca.pem"),
                 ..files
             },
         ));
@@ -188,7 +188,7 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
 fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
     let members = Members::new(1, "").secured().started();
     let (strangers, mut files) = (Members::new(1, "").secured(), members.tls.clone());
-    for path in [&mut files.cert, &mut files.key, &mut files.authority] {
+    for path in [&mut files.cert, &mut files.key, &mut files.ca_file] {
         fs::copy(&*path, format!("{path}.old")).unwrap();
         *path += ".old";
     }
@@ -202,14 +202,14 @@ fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
             .pem(),
     )
     .unwrap();
-    fs::copy(&strangers.tls.authority, &members.tls.authority).unwrap();
+    fs::copy(&strangers.tls.ca_file, &members.tls.ca_file).unwrap();
     let status = |files: &Files| {
         block_on(Client::connect(&members.url(0), files))
             .and_then(|client| Session::new(client).call("status {}"))
     };
     members.wait_for("the refusal", || status(&files).err());
     status(&Files {
-        authority: files.authority,
+        ca_file: files.ca_file,
         ..strangers.tls.clone()
     })
     .unwrap();

@@ -17,15 +17,15 @@ use std::io;
 
 /// The etcd state machine, with its invariants checked after every change to the store.
 #[derive(Default)]
-struct Checked(Machine);
+struct CheckedMachine(Machine);
 
-impl Checked {
+impl CheckedMachine {
     fn check(&self) {
         self.0.lock().store.check_invariants();
     }
 }
 
-impl StateMachine for Checked {
+impl StateMachine for CheckedMachine {
     const NAME: &'static str = Machine::NAME;
     const VERSION: u16 = Machine::VERSION;
     const OLDEST_VERSION: Option<u16> = Machine::OLDEST_VERSION;
@@ -63,7 +63,7 @@ impl StateMachine for Checked {
 #[test]
 fn the_state_survives_the_simulator() {
     let seeds = std::env::var("SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
-    quorate_sim::simulate(0..seeds, Checked::default, |seed| {
+    quorate_sim::simulate(0..seeds, CheckedMachine::default, |seed| {
         let command = Random {
             seed,
             revision: (seed % 300) as i64,
@@ -80,7 +80,7 @@ fn the_state_survives_the_simulator() {
     });
 }
 
-fn filled(count: usize) -> Store {
+fn filled_store(count: usize) -> Store {
     let mut store = Store::default();
     for number in 0..count {
         let put = Some(PutRequest {
@@ -105,14 +105,14 @@ fn a_txn_cannot_scan_all_keys_without_end() {
         ..TxnRequest::default()
     };
     assert_eq!(
-        filled(10_000).apply(&Command::with(|command| command.txn = Some(txn.into()))),
+        filled_store(10_000).apply(&Command::with(|command| command.txn = Some(txn.into()))),
         Err(Error::TOO_MANY_OPS)
     );
 }
 
 #[test]
 fn r39_a_watch_that_is_behind_gets_no_progress() {
-    let (keys, mut watches) = (filled(3).keys, Watches::default());
+    let (keys, mut watches) = (filled_store(3).keys, Watches::default());
     let (stream, _) = watches.open();
     watches
         .create(stream, message("{key: a, start_revision: 1}"), &keys)
@@ -134,7 +134,7 @@ fn r39_a_watch_that_is_behind_gets_no_progress() {
 #[test]
 fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
     let (mut store, mut random) = (
-        filled(200),
+        filled_store(200),
         Random {
             seed: 3,
             revision: 1,
@@ -156,7 +156,7 @@ fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
         }
         store.check_invariants();
         assert!(store == before && store.bytes() == before.bytes());
-        for (new, old) in store.keys.all().zip(before.keys.all()) {
+        for (new, old) in store.keys.live_entries().zip(before.keys.live_entries()) {
             assert_eq!(new.is(old), old.mod_revision() >= before.keys.history_from);
             assert!(new.lease() == 0 || store.keys.of_lease(new.lease()).any(|one| one.is(new)));
         }

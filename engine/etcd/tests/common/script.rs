@@ -81,7 +81,7 @@ pub fn in_json(message: &impl Json) -> Value {
     serde_json::from_slice(&json).unwrap()
 }
 
-fn shown(message: &impl Json) -> Value {
+fn readable_json(message: &impl Json) -> Value {
     let mut value = in_json(message);
     map_bytes(&mut value, "", &|text| {
         String::from_utf8(BASE64_STANDARD.decode(text).unwrap()).unwrap()
@@ -134,9 +134,9 @@ impl Session {
     fn typed<Q: Message, R: Message>(&self, method: &str, request: &str) -> Result<Value> {
         let all = self.download::<R>(method, &message::<Q>(request))?;
         Ok(if let [one] = &all[..] {
-            shown(one)
+            readable_json(one)
         } else {
-            shown(&all)
+            readable_json(&all)
         })
     }
 
@@ -218,7 +218,7 @@ impl Session {
 
     fn step(&mut self, line: &str) -> Result<Value> {
         match line.split_once(' ').unwrap_or((line, "")) {
-            ("next", _) => return self.response().map(|response| shown(&response)),
+            ("next", _) => return self.response().map(|response| readable_json(&response)),
             ("watch", text) => {
                 self.step(&format!("send {{create_request: {text}}}"))?;
                 return self.step("next");
@@ -228,7 +228,7 @@ impl Session {
                 while events.len() < count.parse().unwrap() {
                     events.extend(self.response()?.events);
                 }
-                return Ok(shown(&events));
+                return Ok(readable_json(&events));
             }
             ("puts", keys) => keys.split(' ').try_for_each(|key| {
                 self.call(&format!("put {{key: {key}, value: v}}"))

@@ -31,7 +31,7 @@ impl Kubernetes {
              --service-account-issuer=tests --service-account-key-file=public.pem \
              --service-account-signing-key-file=sign.pem",
             members.urls(),
-            tls.authority,
+            tls.ca_file,
             tls.cert,
             tls.key
         );

@@ -21,7 +21,7 @@ struct Pair {
     sides: [(Members, [Session; 4]); 2],
     random: Random,
     /// The distinct errors seen so far, with `null` for success.
-    seen: BTreeSet<String>,
+    seen_errors: BTreeSet<String>,
 }
 
 impl Pair {
@@ -36,14 +36,16 @@ impl Pair {
             "{:?}: {what}\netcd: {real}\nours: {ours}",
             CALLERS[caller]
         );
-        self.seen.insert(real["error"].to_string());
+        self.seen_errors.insert(real["error"].to_string());
         if let Some(revision) = real["header"].as_str() {
             self.random.revision = revision.parse().unwrap();
         }
     }
 
     fn line(&mut self, caller: usize, line: &str) {
-        self.compare(caller, line, |session| plain(session.call(line)));
+        self.compare(caller, line, |session| {
+            normalize_response(session.call(line))
+        });
     }
 
     fn request<R: Message>(&mut self, caller: usize, method: &str, request: &impl Message) {
@@ -51,7 +53,7 @@ impl Pair {
             caller,
             &format!("{method} {}", in_json(request)),
             |session| {
-                plain(
+                normalize_response(
                     session
                         .download::<R>(method, request)
                         .map(|all| in_json(&all[0])),
@@ -74,7 +76,7 @@ impl Pair {
             let mut client = session.client.clone();
             client.metadata.clear();
             let result = block_on(client.log_in(&user));
-            plain(result.map(|()| session.client = client).map(|()| json!({})))
+            normalize_response(result.map(|()| session.client = client).map(|()| json!({})))
         });
     }
 
@@ -184,7 +186,7 @@ fn has_empty_interval(op: Op<'_>) -> bool {
     }
 }
 
-fn plain(result: quorate_etcd::api::error::Result<Value>) -> Value {
+fn normalize_response(result: quorate_etcd::api::error::Result<Value>) -> Value {
     let mut response = result.unwrap_or_else(|error| json!({ "error": [error.code, error.text] }));
     response["header"] = response["header"]["revision"].take();
     // etcd does not keep the order of permissions with the same key.
@@ -208,7 +210,7 @@ fn users_get_the_rights_and_the_responses_of_etcd() {
         let mut pair = Pair {
             sides,
             random,
-            seen,
+            seen_errors: seen,
         };
         (0..40).for_each(|_| pair.change(0));
         for line in [
@@ -230,7 +232,7 @@ fn users_get_the_rights_and_the_responses_of_etcd() {
                 _ => pair.use_keys(caller),
             }
         }
-        seen = pair.seen;
+        seen = pair.seen_errors;
     }
     for part in [
         "null",

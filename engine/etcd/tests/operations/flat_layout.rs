@@ -29,7 +29,7 @@ fn create(members: &mut Members) {
     restart(members);
 }
 
-fn filled() -> Members {
+fn filled_cluster() -> Members {
     let mut members = Members::new(1, "");
     create(&mut members);
     members.session(0).run("puts a");
@@ -38,7 +38,7 @@ fn filled() -> Members {
 
 #[test]
 fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
-    let mut members = filled();
+    let mut members = filled_cluster();
     fs::write(data(&members, "notes"), "").unwrap();
     fs::rename(data(&members, "member"), members.path("wiped-1")).unwrap();
     let second = members.words(0).replace(&members.url(0), &members.url(1));
@@ -77,7 +77,7 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
 
 #[test]
 fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
-    let mut members = filled();
+    let mut members = filled_cluster();
     members.kill(0);
     fs::rename(data(&members, "member"), members.path("copy")).unwrap();
     create(&mut members);
@@ -95,7 +95,7 @@ fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
 
 #[test]
 fn an_older_copy_of_the_folder_is_refused() {
-    let mut members = filled();
+    let mut members = filled_cluster();
     let marked = data(&members, "member/wal/quorate-etcd.wal");
     let older = fs::read(&marked).unwrap();
     restart(&mut members);
@@ -107,7 +107,7 @@ fn an_older_copy_of_the_folder_is_refused() {
 
 #[test]
 fn a_kill_while_the_folder_is_made_wipes_nothing() {
-    let mut members = filled();
+    let mut members = filled_cluster();
     for is_renamed in [true, false] {
         members.kill(0);
         let flags = fs::read_to_string(data(&members, "first-flags.json")).unwrap();
@@ -146,7 +146,7 @@ fn members_that_join_an_older_cluster_keep_its_layout_and_can_go_back() {
 
 #[test]
 fn the_switch_moves_the_data_into_the_folder_despite_a_kill_at_any_step() {
-    let mut members = filled();
+    let mut members = filled_cluster();
     let upgrade = format!("upgrade --endpoint {}", members.url(0));
     assert_has(&members.run(&upgrade).unwrap(), "has version 2");
     assert_has(

@@ -31,7 +31,7 @@ pub fn release(commit: &str) -> String {
 }
 
 /// Starts three members on the older release, and then upgrades all except member 0.
-fn mixed(flags: &str) -> Members {
+fn mixed_version_cluster(flags: &str) -> Members {
     let mut members = Members::new(3, flags).detection(FailureDetection::Default);
     members.program = older_release();
     let mut members = members.started();
@@ -166,7 +166,7 @@ pub fn secured_upgrade_and_downgrade(commit: &str) {
 /// and each member decides independently whether a write fits the quota.
 #[test]
 fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
-    let members = mixed("--quota-backend-bytes=40000");
+    let members = mixed_version_cluster("--quota-backend-bytes=40000");
     let sessions = [0, 1].map(|member| members.session(member));
     let mut random = Random {
         seed: 5,
@@ -224,7 +224,7 @@ fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
 
 #[test]
 fn leases_are_renewed_through_a_leader_of_the_older_release() {
-    let members = mixed("");
+    let members = mixed_version_cluster("");
     let id = &members.session(0).call("status {}").unwrap()["header"]["member_id"];
     members.wait_for("the older leader", || {
         let leader = members.roles()[0];
@@ -238,7 +238,7 @@ fn leases_are_renewed_through_a_leader_of_the_older_release() {
 
 #[test]
 fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
-    let mut members = mixed("--bcrypt-cost=4");
+    let mut members = mixed_version_cluster("--bcrypt-cost=4");
     let upgrade = format!("upgrade --endpoint {}", members.url(1));
     let session = members.session(1);
     let add = format!(
@@ -294,7 +294,7 @@ fn a_new_member_joins_a_leader_of_the_older_release() {
 
 #[test]
 fn a_restored_member_goes_back_with_its_revision() {
-    let (old, mut new) = (mixed(""), Members::new(1, ""));
+    let (old, mut new) = (mixed_version_cluster(""), Members::new(1, ""));
     old.session(0).run("put {key: a, value: b}");
     let parts = old
         .session(1)

@@ -88,7 +88,7 @@ fn stdout(command: &mut Command) -> String {
 ///
 /// The command keeps its temporary files in a tmpfs at `scratch`. The suites test the API and fail
 /// a call after a few seconds, so their result must not depend on what else the disk is doing.
-fn isolated(scratch: &TempDir) -> Command {
+fn namespaced_command(scratch: &TempDir) -> Command {
     // The shell must not exec the test, because PID 1 has to reap orphaned processes.
     let script = r#"ip link set lo up && mount -t tmpfs tmpfs "$TMPDIR" && "$@"; exit $?"#;
     let mut command = Command::new("timeout");
@@ -106,7 +106,7 @@ fn isolated(scratch: &TempDir) -> Command {
 
 impl Runner {
     pub fn build(suites: &[&str]) -> Self {
-        stdout(isolated(&TempDir::new().unwrap()).arg("true"));
+        stdout(namespaced_command(&TempDir::new().unwrap()).arg("true"));
         let tools = ["etcdctl", "etcdutl"];
         for name in tools.iter().chain(suites) {
             built(name);
@@ -150,7 +150,7 @@ impl Runner {
         let log = PathBuf::from(format!("{LOGS}/{test}.log"));
         let (file, start) = (File::create(&log).unwrap(), Instant::now());
         let scratch = TempDir::new().unwrap();
-        let status = isolated(&scratch)
+        let status = namespaced_command(&scratch)
             .arg(format!("{BUILT}/{suite}"))
             .args(["-test.v", &format!("-test.run=^{name}$")])
             .arg(format!("-test.timeout={}s", LIMIT.as_secs()))

@@ -32,12 +32,12 @@ pub struct Authority {
     now_s: u64,
 }
 
-fn failed(path: &Path) -> impl Fn(rcgen::Error) -> DevError {
+fn generation_error(path: &Path) -> impl Fn(rcgen::Error) -> DevError {
     let path = path.to_owned();
     move |error| DevError::io("make a certificate in", &path)(io::Error::other(error))
 }
 
-fn refused(path: &Path, why: &str) -> DevError {
+fn refusal_error(path: &Path, why: &str) -> DevError {
     DevError::io("make a certificate in", path)(io::Error::other(why))
 }
 
@@ -76,22 +76,25 @@ impl Authority {
         let (path, key_path) = (dir.join(CA_FILE), dir.join(CA_KEY_FILE));
         let (pem, key) = if key_path.exists() {
             let read = |path: &Path| fs::read_to_string(path).map_err(DevError::io("read", path));
-            let key = KeyPair::from_pem(&read(&key_path)?).map_err(failed(dir))?;
+            let key = KeyPair::from_pem(&read(&key_path)?).map_err(generation_error(dir))?;
             let pem = read(&path)?;
             if !is_authority_of(&pem, &key) {
                 let why = "ca.pem and ca-key.pem are not the pair that `quorate certs` made. Put \
                            that pair there, or use an empty directory for a new CA";
-                return Err(refused(dir, why));
+                return Err(refusal_error(dir, why));
             }
             (pem, key)
         } else if path.exists() {
             let why = "found ca.pem without ca-key.pem. Run the command where the CA was created, \
                        or use an empty directory for a new CA";
-            return Err(refused(dir, why));
+            return Err(refusal_error(dir, why));
         } else {
             fs::create_dir_all(dir).map_err(DevError::io("create the directory", dir))?;
-            let key = KeyPair::generate().map_err(failed(dir))?;
-            let pem = authority.self_signed(&key).map_err(failed(dir))?.pem();
+            let key = KeyPair::generate().map_err(generation_error(dir))?;
+            let pem = authority
+                .self_signed(&key)
+                .map_err(generation_error(dir))?
+                .pem();
             write_new(&path, &pem, 0o644)?;
             write_new(&key_path, &key.serialize_pem(), 0o600)?;
             (pem, key)
@@ -119,16 +122,16 @@ impl Authority {
         let path = self.dir.join(format!("{name}.pem"));
         if name.contains('/') {
             let why = format!("{name:?} also names the file, so it must not contain a slash");
-            return Err(refused(&self.dir, &why));
+            return Err(refusal_error(&self.dir, &why));
         }
         let has_port = |host: &&String| host.contains(':') && host.parse::<IpAddr>().is_err();
         if let Some(host) = hosts.iter().find(has_port) {
             let why =
                 format!("{host:?} is not a host name or IP address. Give the host without a port");
-            return Err(refused(&self.dir, &why));
+            return Err(refusal_error(&self.dir, &why));
         }
         let mut certificate = parameters(name, self.now_s, days);
-        let names = CertificateParams::new(hosts).map_err(failed(&path))?;
+        let names = CertificateParams::new(hosts).map_err(generation_error(&path))?;
         certificate.subject_alt_names = names.subject_alt_names;
         certificate.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         certificate.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -139,10 +142,10 @@ impl Authority {
                 .push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         certificate.use_authority_key_identifier_extension = true;
-        let key = KeyPair::generate().map_err(failed(&path))?;
+        let key = KeyPair::generate().map_err(generation_error(&path))?;
         let signed = certificate
             .signed_by(&key, &self.issuer)
-            .map_err(failed(&path))?;
+            .map_err(generation_error(&path))?;
         let text = [&signed.pem(), &self.pem, &key.serialize_pem()]
             .map(String::as_str)
             .concat();

@@ -28,7 +28,7 @@ const VOTERS: u8 = 3;
 pub(super) const BASE_PORT: u16 = 9092;
 const PROPERTIES: &str = "server.properties";
 /// The name of the file in the quorum's directory that lists the removed voters' IDs, one per line.
-const REMOVED: &str = "removed-voters";
+const REMOVED_VOTERS_FILE: &str = "removed-voters";
 
 /// The ID, directory and configuration of one voter.
 #[derive(Clone, Debug)]
@@ -166,7 +166,7 @@ impl Layout {
 
     /// Creates and formats the directory of an additional node, which is an observer until the
     /// quorum adds it as a voter.
-    pub(super) fn make_next(&self, now_s: u64) -> Result<VoterPlan, DevError> {
+    pub(super) fn create_next_node(&self, now_s: u64) -> Result<VoterPlan, DevError> {
         let id = self.next_id()?;
         let first = self
             .voters
@@ -222,7 +222,7 @@ fn find_voters(options: &DevOptions) -> Result<(PathBuf, Vec<NodeId>), DevError>
         }
         _ => {}
     }
-    follow_changes(&dir, &ids, options.base_port)?;
+    regenerate_configs(&dir, &ids, options.base_port)?;
     Ok((dir, ids))
 }
 
@@ -259,13 +259,13 @@ pub(super) fn note_removed(dir: &Path, id: NodeId) -> Result<(), DevError> {
     let mut ids = removed_ids(dir)?;
     ids.insert(id);
     let text: String = ids.iter().map(|id| format!("{id}\n")).collect();
-    meta_properties::write_durably(dir, REMOVED, text.as_bytes())
+    meta_properties::write_durably(dir, REMOVED_VOTERS_FILE, text.as_bytes())
         .map_err(DevError::io("write removed-voters in", dir))
 }
 
 /// Returns the IDs of all removed voters.
 pub(super) fn removed_ids(dir: &Path) -> Result<BTreeSet<NodeId>, DevError> {
-    let path = dir.join(REMOVED);
+    let path = dir.join(REMOVED_VOTERS_FILE);
     match fs::read_to_string(&path) {
         Ok(text) => Ok(text
             .lines()
@@ -388,7 +388,7 @@ fn voter_ids(dir: &Path) -> Result<Vec<NodeId>, DevError> {
 
 /// Regenerates the configuration files if the base port changed, the directory moved, or they
 /// predate admin listeners. Fails if an edited file would have to change.
-fn follow_changes(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<(), DevError> {
+fn regenerate_configs(dir: &Path, ids: &[NodeId], base_port: Option<u16>) -> Result<(), DevError> {
     let Some(first) = ids.first() else {
         return Ok(());
     };

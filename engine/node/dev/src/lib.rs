@@ -328,7 +328,7 @@ impl RunningQuorum {
     /// # Errors
     /// Fails if the node's files cannot be written.
     pub fn make_voter(&self, now_s: u64) -> Result<NodeId, DevError> {
-        self.layout.make_next(now_s).map(|voter| voter.id)
+        self.layout.create_next_node(now_s).map(|voter| voter.id)
     }
 
     /// Checks that all nodes have the same users and ACL rules.

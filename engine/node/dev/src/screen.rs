@@ -14,7 +14,7 @@ pub(super) struct Screen<W: Write> {
     is_terminal: bool,
     table: Vec<String>,
     /// The number of table lines currently on the terminal.
-    drawn: usize,
+    drawn_lines: usize,
 }
 
 impl Screen<io::Stdout> {
@@ -31,7 +31,7 @@ impl<W: Write> Screen<W> {
             out,
             is_terminal,
             table: Vec::new(),
-            drawn: 0,
+            drawn_lines: 0,
         }
     }
 
@@ -50,7 +50,7 @@ impl<W: Write> Screen<W> {
     /// Replaces the displayed table. Does nothing if it is unchanged or the output is not a
     /// terminal.
     pub(super) fn show(&mut self, table: Vec<String>) -> io::Result<()> {
-        if !self.is_terminal || (table == self.table && self.drawn > 0) {
+        if !self.is_terminal || (table == self.table && self.drawn_lines > 0) {
             return Ok(());
         }
         self.erase()?;
@@ -66,9 +66,9 @@ impl<W: Write> Screen<W> {
     }
 
     fn erase(&mut self) -> io::Result<()> {
-        if self.drawn > 0 {
-            write!(self.out, "\r\x1b[{}A{ERASE_BELOW}", self.drawn)?;
-            self.drawn = 0;
+        if self.drawn_lines > 0 {
+            write!(self.out, "\r\x1b[{}A{ERASE_BELOW}", self.drawn_lines)?;
+            self.drawn_lines = 0;
         }
         Ok(())
     }
@@ -80,7 +80,7 @@ impl<W: Write> Screen<W> {
                 writeln!(self.out, "{line}")?;
             }
             write!(self.out, "{WRAP_ON}")?;
-            self.drawn = self.table.len();
+            self.drawn_lines = self.table.len();
         }
         self.out.flush()
     }

@@ -10,7 +10,7 @@
 use super::layout::{self, Layout, VoterPlan};
 use super::screen::Screen;
 use super::status::{self, Addresses, Event, QuorumStatus};
-use super::table::{self, Gone, VoterRow};
+use super::table::{self, ProcessExit, VoterRow};
 use super::voter::{VoterProcess, describe_end};
 use super::{DevError, DevOptions, VoterLogging, secure};
 use quorate_raft::{Epoch, NodeId};
@@ -141,7 +141,7 @@ impl Supervisor {
             }
             // The polling thread sends several events per second, so this does not block for long.
             match self.events.recv() {
-                Ok(Event::Signal(SIGCHLD)) => self.on_child()?,
+                Ok(Event::Signal(SIGCHLD)) => self.on_sigchld()?,
                 Ok(Event::Signal(_)) | Err(_) => return Ok(()),
                 Ok(Event::Status(status)) => self.on_status(status)?,
             }
@@ -183,7 +183,7 @@ impl Supervisor {
     }
 
     /// Starts newly added voters and stops removed ones.
-    fn follow_changes(&mut self) -> Result<(), DevError> {
+    fn sync_voter_processes(&mut self) -> Result<(), DevError> {
         let known: Vec<NodeId> = self.rows.iter().map(|row| row.id).collect();
         if let Some(plan) = layout::added_voter(&self.dir, &known)? {
             let (id, added) = (plan.id, row(&plan));
@@ -230,7 +230,7 @@ impl Supervisor {
     fn on_status(&mut self, status: Option<QuorumStatus>) -> Result<(), DevError> {
         self.status = status;
         if self.announced.is_some() {
-            self.follow_changes()?;
+            self.sync_voter_processes()?;
             self.print_topic_hints()?;
         }
         let status = self.status.as_ref().filter(|one| status::commits(one));
@@ -288,9 +288,9 @@ impl Supervisor {
     }
 
     /// Handles SIGCHLD by reaping and reporting exited voters. Fails if no voter is left.
-    fn on_child(&mut self) -> Result<(), DevError> {
+    fn on_sigchld(&mut self) -> Result<(), DevError> {
         for at in 0..self.voters.len() {
-            if let Some(status) = self.voters[at].poll_end() {
+            if let Some(status) = self.voters[at].poll_exit() {
                 self.on_end(at, status)?;
             }
         }
@@ -349,7 +349,10 @@ impl Supervisor {
             self.dir.display()
         );
         let at_ms = unix_ms();
-        self.rows[at].gone = Some(Gone { how, at_ms });
+        self.rows[at].exit = Some(ProcessExit {
+            exit_status: how,
+            at_ms,
+        });
         if self.status.as_ref().is_some_and(|s| s.leader_id == id) {
             self.status = None;
         }
@@ -409,7 +412,7 @@ impl Supervisor {
 
     fn reap(&mut self) {
         for voter in &mut self.voters {
-            voter.poll_end();
+            voter.poll_exit();
         }
     }
 
@@ -446,7 +449,7 @@ fn row(voter: &VoterPlan) -> VoterRow {
         address: voter.address().map_or("-".into(), ToString::to_string),
         peer_address: voter.peer_address().to_string(),
         page: voter.page_address().unwrap_or("-".into()),
-        gone: None,
+        exit: None,
     }
 }
 

@@ -24,14 +24,14 @@ pub(super) struct VoterRow {
     /// The URL of the voter's status page, or "-" if it has none.
     pub page: String,
     /// The exit details, once the voter's process has exited.
-    pub gone: Option<Gone>,
+    pub exit: Option<ProcessExit>,
 }
 
 /// The cause and time of a voter process's exit.
 #[derive(Clone, Debug)]
-pub(super) struct Gone {
+pub(super) struct ProcessExit {
     /// A short description of the exit status.
-    pub how: String,
+    pub exit_status: String,
     /// The time of the exit, in milliseconds since the Unix epoch.
     pub at_ms: i64,
 }
@@ -56,7 +56,7 @@ pub(super) fn lines(
         None => "none: an election needs a majority of the voters".to_owned(),
     };
     lines.extend([String::new(), format!("leader   {leader}")]);
-    lines.extend(status.and_then(moving));
+    lines.extend(status.and_then(describe_reassignment));
     lines.extend([
         format!("clients  {}", addresses(voters, COLUMNS - 9)),
         format!("page     {}", page(voters, status)),
@@ -67,7 +67,7 @@ pub(super) fn lines(
 
 /// Describes the target voters of an ongoing reassignment and the nodes it is waiting for, if there
 /// is one.
-fn moving(status: &QuorumStatus) -> Option<String> {
+fn describe_reassignment(status: &QuorumStatus) -> Option<String> {
     let listed = |only_awaited: bool| {
         let shown = status
             .targets
@@ -154,12 +154,12 @@ fn state(voter: &VoterRow, status: Option<&QuorumStatus>, now_ms: i64) -> String
         Some(_) => "unresponsive",
         None => "running",
     };
-    match &voter.gone {
+    match &voter.exit {
         None => role.to_owned(),
         Some(gone) if leads || last_fetch > Some(gone.at_ms.saturating_add(DEAD_FETCH_MS)) => {
             format!("{role} (started again)")
         }
-        Some(gone) => format!("stopped: {}", gone.how),
+        Some(gone) => format!("stopped: {}", gone.exit_status),
     }
 }
 
@@ -176,14 +176,14 @@ mod tests {
             address: format!("127.0.0.1:909{id}"),
             peer_address: format!("127.0.0.1:919{id}"),
             page: format!("http://127.0.0.1:924{id}/"),
-            gone: None,
+            exit: None,
         }
     }
 
     fn gone(id: NodeId, at_ms: i64) -> VoterRow {
-        let how = "killed by SIGKILL".into();
+        let exit_status = "killed by SIGKILL".into();
         VoterRow {
-            gone: Some(Gone { how, at_ms }),
+            exit: Some(ProcessExit { exit_status, at_ms }),
             ..voter(id)
         }
     }

@@ -18,7 +18,7 @@ const LOG_SEARCHED_MAX: u64 = 64 << 10;
 const PID_FILE: &str = "pid";
 
 /// The minimum number of CPUs at which voters are no longer pinned.
-const CPUS_ENOUGH: usize = 4;
+const UNPINNED_CPUS_MIN: usize = 4;
 
 /// Pins a voter's process (the caller if `None`) to one CPU, if fewer than four CPUs are available.
 ///
@@ -32,7 +32,7 @@ pub fn keep_to_one_cpu(process: Option<Pid>, id: NodeId) {
         .filter(|cpu| allowed.is_set(*cpu))
         .collect();
     let rank = usize::try_from(id - 1).unwrap_or(0);
-    if (1..CPUS_ENOUGH).contains(&cpus.len()) {
+    if (1..UNPINNED_CPUS_MIN).contains(&cpus.len()) {
         let mut one = CpuSet::new();
         one.set(cpus[rank % cpus.len()]);
         // Pinning is only an optimization, so errors are ignored.
@@ -103,13 +103,13 @@ impl VoterProcess {
         self.child.id()
     }
 
-    /// Returns true until `poll_end` has observed the process's exit.
+    /// Returns true until `poll_exit` has observed the process's exit.
     pub(super) fn is_running(&self) -> bool {
         self.ended.is_none()
     }
 
     /// Reaps the process if it has exited, without blocking. Returns the exit status only once.
-    pub(super) fn poll_end(&mut self) -> Option<ExitStatus> {
+    pub(super) fn poll_exit(&mut self) -> Option<ExitStatus> {
         if self.ended.is_some() {
             return None;
         }

@@ -268,7 +268,7 @@ fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
             Ok(None) => return,
             Err(error) => return drop(chunks.blocking_send(Err(error))),
         };
-        if !has_warned && let Some((found, tool)) = foreign_text(&line) {
+        if !has_warned && let Some((found, tool)) = detect_bom_or_cr(&line) {
             has_warned = true;
             tracing::warn!(
                 "line {number} of the input has {found}. The records keep these bytes. If the \
@@ -290,7 +290,7 @@ fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
 
 /// Detects a byte-order mark or carriage return, and returns its description and a tool that
 /// removes it. The bytes are not stripped, because records may be binary.
-fn foreign_text(line: &[u8]) -> Option<(&'static str, &'static str)> {
+fn detect_bom_or_cr(line: &[u8]) -> Option<(&'static str, &'static str)> {
     match line {
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => Some(("the byte-order mark of UTF-16", "dos2unix")),
         [0xef, 0xbb, 0xbf, ..] => Some(("a byte-order mark", "dos2unix")),

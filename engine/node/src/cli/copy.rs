@@ -77,7 +77,7 @@ pub(super) async fn copy_log(
 ///
 /// It is below `earliest` if the last records removed by retention were control records. A consumer
 /// at such an offset has missed nothing, and must be able to continue after a restore.
-pub(super) async fn lowest_served(
+pub(super) async fn lowest_fetchable_offset(
     client: &mut Client,
     earliest: Offset,
 ) -> Result<Offset, CliError> {

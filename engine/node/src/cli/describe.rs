@@ -4,7 +4,7 @@ use super::CliError;
 use super::args::{Addresses, DescribeArgs};
 use super::connect::{connect, options, run as run_on_quorum, unix_ms};
 use super::output::Output;
-use super::voters::{moving_to, wait};
+use super::voters::{format_target, wait_reason};
 use quorate_client::{Search, TargetInfo, TargetWait};
 use quorate_observe::admin::ShownProblem;
 use quorate_observe::latency::LatencyReport;
@@ -193,8 +193,8 @@ impl Quorum {
             lines.push(observer.row("observer", now_ms));
         }
         if !self.targets.is_empty() {
-            lines.push(moving_to(&self.targets));
-            lines.extend(self.targets.iter().filter_map(wait));
+            lines.push(format_target(&self.targets));
+            lines.extend(self.targets.iter().filter_map(wait_reason));
         }
         let line =
             |one: &ShownProblem| problems::describe(&one.kind, one.id, &one.address, &one.text);
@@ -213,7 +213,7 @@ impl Target {
         });
         Self {
             id: target.id,
-            directory_id: shown(target.directory_id),
+            directory_id: format_directory_id(target.directory_id),
             log_end_offset: target.log_end_offset.map_or(-1, |end| end.0),
             last_caught_up_timestamp: target.last_caught_up_ms.unwrap_or(-1),
             waits_for,
@@ -227,7 +227,7 @@ impl Replica {
         let lag = leader_end.filter(|_| end >= 0);
         Self {
             id: replica.replica_id,
-            directory_id: shown(replica.replica_directory_id),
+            directory_id: format_directory_id(replica.replica_directory_id),
             log_end_offset: end,
             lag: lag.map_or(-1, |leader| leader.saturating_sub(end).max(0)),
             last_fetch_timestamp: replica.last_fetch_timestamp,
@@ -255,7 +255,7 @@ impl Replica {
     }
 }
 
-fn shown(id: DirectoryId) -> Option<String> {
+fn format_directory_id(id: DirectoryId) -> Option<String> {
     id.is_defined().then(|| quorate_config::uuid::encode(id.0))
 }
 

@@ -49,7 +49,8 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
     let bytes_total = bytes_in(&args.dir);
     let mut meter = Meter::new("checked", args.progress);
     let mut progress = |_: &Path, bytes: u64| meter.tell(bytes, bytes_total);
-    let result = refuse_strays(&args.dir).and_then(|()| verify_dir(&args.dir, &mut progress));
+    let result =
+        reject_stray_snapshots(&args.dir).and_then(|()| verify_dir(&args.dir, &mut progress));
     let printed = print_result(args, &result);
     // Damage takes precedence over an output error such as a closed pipe.
     result.map_err(Box::new)?;
@@ -58,7 +59,7 @@ pub(super) fn verify(args: &VerifyArgs) -> Result<(), CliError> {
 
 /// Rejects the stray snapshots that a node would reject at startup. `meta.properties` is optional,
 /// because a copied log may lack it.
-fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
+fn reject_stray_snapshots(dir: &Path) -> Result<(), VerifyFault> {
     let meta = Meta::read(&dir.join("..")).ok().flatten();
     let cluster_id = meta.as_ref().and_then(Meta::known_cluster_id);
     refuse_stray_snapshots(&FileDisk, dir, cluster_id).map_err(|error| VerifyFault {
@@ -71,7 +72,7 @@ fn refuse_strays(dir: &Path) -> Result<(), VerifyFault> {
 fn print_result(args: &VerifyArgs, result: &Result<VerifyReport, VerifyFault>) -> io::Result<()> {
     let mut out = Output::new();
     match result {
-        Ok(report) if args.json => out.json(&VerifyJson::sound(report))?,
+        Ok(report) if args.json => out.json(&VerifyJson::from_valid_log(report))?,
         Ok(report) => out.line(format_args!("{}: {}", args.dir.display(), summary(report)))?,
         Err(fault) if args.json => out.json(&VerifyJson::at_fault(fault))?,
         Err(_) => {}
@@ -117,7 +118,7 @@ struct FaultJson<'a> {
 }
 
 impl<'a> VerifyJson<'a> {
-    fn sound(report: &VerifyReport) -> Self {
+    fn from_valid_log(report: &VerifyReport) -> Self {
         let log = LogJson {
             log_start_offset: report.log_start.0,
             log_end_offset: report.log_end.0,

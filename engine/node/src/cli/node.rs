@@ -96,7 +96,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
     if let (Formatted::New(_), Some(backup)) = (&formatted, &args.from) {
         let saved = SavedAccess::in_file(backup)?;
         let rules = demand_rules(&config.security, &config.log_dir)?;
-        out.line(restored(backup, args.gap.offset_gap)?)?;
+        out.line(restore_summary(backup, args.gap.offset_gap)?)?;
         if saved.is_in_log {
             out.line(saved.restored())?;
         } else if let Some(rules) = rules.filter(|file| !file.exists()) {
@@ -117,7 +117,7 @@ pub(super) fn format(args: &FormatArgs) -> Result<(), CliError> {
 }
 
 /// Returns a message that describes the restored records and the offset at which new records begin.
-fn restored(backup: &Path, offset_gap: Option<i64>) -> Result<String, CliError> {
+fn restore_summary(backup: &Path, offset_gap: Option<i64>) -> Result<String, CliError> {
     let info = open_snapshot(&FileDisk, backup)?;
     let policy = info.voters.and_then(|set| set.voters.policy);
     let end = info.id.offset.0;
@@ -205,7 +205,7 @@ pub(super) fn random_uuid() -> Result<(), CliError> {
 /// Runs a node from a configuration file until it receives a stop signal.
 pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
     if let Some(parent) = args.die_with_parent {
-        die_with(parent)?;
+        exit_with_parent(parent)?;
     }
     match args.for_trial {
         true => Ok(run_node(
@@ -314,7 +314,7 @@ impl Bootstrap {
 ///
 /// This uses a pidfd because `PR_SET_PDEATHSIG` fires once per thread of a killed parent, and a
 /// second SIGTERM would cut the graceful shutdown short.
-fn die_with(parent: i32) -> Result<(), CliError> {
+fn exit_with_parent(parent: i32) -> Result<(), CliError> {
     let gone = CliError::ParentGone { parent };
     let Some(pid) = Pid::from_raw(parent) else {
         return Err(gone);

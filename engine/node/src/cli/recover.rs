@@ -61,7 +61,7 @@ struct SurvivingDir {
 pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let config = args.config.as_deref().map(ServerConfig::from_file);
     let config = config.transpose()?;
-    refuse_repeats(&args.dirs)?;
+    reject_duplicate_dirs(&args.dirs)?;
     if let Some(file) = args
         .dirs
         .iter()
@@ -87,7 +87,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
     let given: Vec<SurvivingDir> = given.collect::<Result<_, _>>()?;
     refuse_unrelated_logs(&given)?;
     given.iter().try_for_each(|one| print_line(summary(one)))?;
-    let best = longest(&given, config.as_ref())?;
+    let best = most_up_to_date(&given, config.as_ref())?;
     let loss_warning = proof::loss_warning(&given, best);
     print_line(loss_warning.as_deref().unwrap_or(PROVEN))?;
     let gap = GapRule::or_clock(args.gap.offset_gap);
@@ -106,7 +106,7 @@ pub(super) fn run(args: &RecoverArgs) -> Result<(), Failure> {
         successor.kept().display(),
         best.remains.bytes().div_ceil(1 << 20)
     ))?;
-    if let Some(option) = args.only_plan() {
+    if let Some(option) = args.dry_run_flag() {
         return print_line(format_args!("nothing was changed ({option})"));
     }
     let others = other_voters(best, config.as_ref())?;
@@ -186,7 +186,7 @@ fn write(successor: &Successor<'_>) -> Result<(), Failure> {
 
 /// Rejects a directory that is given twice, which would otherwise be reported as locked by another
 /// process.
-fn refuse_repeats(dirs: &[PathBuf]) -> Result<(), Failure> {
+fn reject_duplicate_dirs(dirs: &[PathBuf]) -> Result<(), Failure> {
     let mut seen = BTreeSet::new();
     let is_repeated = |dir: &&PathBuf| dir.canonicalize().is_ok_and(|real| !seen.insert(real));
     match dirs.iter().find(is_repeated) {
@@ -255,7 +255,7 @@ fn read(
     let locks = [lock_dir(dir)?, lock_log_dir(&log_dir)?];
     if is_swap_interrupted(&log_dir) {
         let dir = dir.display();
-        if let Some(option) = args.only_plan() {
+        if let Some(option) = args.dry_run_flag() {
             return Err(Failure::Refused(format!(
                 "an earlier run was interrupted in {dir}. Run the command without {option}: it \
                  completes that run first"
@@ -340,7 +340,7 @@ fn summary(one: &SurvivingDir) -> String {
 
 /// Selects an undamaged directory among those with the most up-to-date log. Ties prefer the node
 /// that `config` describes, then one that was already recovered.
-fn longest<'a>(
+fn most_up_to_date<'a>(
     given: &'a [SurvivingDir],
     config: Option<&ServerConfig>,
 ) -> Result<&'a SurvivingDir, Failure> {

@@ -36,7 +36,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::path::Path;
 
 /// The maximum number of ACL rules per request when they are stored in the log.
-const RULES_AT_ONCE: usize = 1_000;
+const RULES_PER_REQUEST: usize = 1_000;
 
 /// Runs `quorate user`, which adds, removes or lists SCRAM users.
 pub(super) fn user(command: &UserCommand) -> Result<(), CliError> {
@@ -181,7 +181,7 @@ fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
             _ => ". The rules that it had are removed",
         };
         let mut unknown = None;
-        for part in rules.chunks(RULES_AT_ONCE) {
+        for part in rules.chunks(RULES_PER_REQUEST) {
             if adds {
                 let added = client.add_rules(additions(part, false)).await;
                 added.inspect_err(|_| warn_of_part(rules.len()))?;

@@ -7,7 +7,7 @@
 use super::CliError;
 use super::args::{Addresses, InspectArgs, SaveArgs};
 use super::connect::{connect, options, run as run_on_quorum, security, unix_ms};
-use super::copy::{conditions, copy_log, lowest_served, policy};
+use super::copy::{conditions, copy_log, lowest_fetchable_offset, policy};
 use super::copy_state::{has_machine, save_state};
 use super::error::Failure;
 use super::output::Output;
@@ -59,12 +59,12 @@ pub(super) fn save(args: &SaveArgs) -> Result<(), Failure> {
                 .to_owned(),
         ));
     }
-    Ok(show(&args.file, false, false)?)
+    Ok(print_summary(&args.file, false, false)?)
 }
 
 /// Verifies a snapshot file and prints a summary.
 pub(super) fn inspect(args: &InspectArgs) -> Result<(), CliError> {
-    show(&args.file, args.json, args.progress)
+    print_summary(&args.file, args.json, args.progress)
 }
 
 /// Writes the backup in up to [`ATTEMPTS`] attempts. Returns false if the cleanup policy changed
@@ -125,7 +125,7 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     let groups = groups(client).await?;
     let mut meter = Meter::new("saved", args.progress);
     let start = client.list_offsets(OffsetSpec::Earliest).await?;
-    let served = lowest_served(client, start).await?;
+    let served = lowest_fetchable_offset(client, start).await?;
     let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
     (state.group_offsets, state.access) = (groups, access);
     state.conditions = conditions(client).await?;
@@ -228,7 +228,7 @@ fn voters(quorum: &DescribeQuorumResponse, policy: Option<CleanupPolicy>) -> Log
     }
 }
 
-fn show(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
+fn print_summary(path: &Path, as_json: bool, always: bool) -> Result<(), CliError> {
     let bytes_total = fs::metadata(path).map_or(0, |file| file.len());
     let mut meter = Meter::new("checked", always);
     let mut bytes = 0;

@@ -54,7 +54,7 @@ const SYNONYMS: &[(&str, &[&str])] = &[
 ];
 
 /// Flags of etcdctl, each with advice on what to use instead.
-const FOREIGN_FLAGS: &[(&str, &str)] = &[
+const ETCDCTL_FLAGS: &[(&str, &str)] = &[
     ("--endpoints", "Give the addresses in --bootstrap-server"),
     (
         "--prefix",
@@ -80,7 +80,7 @@ struct Candidate {
 pub(super) fn message(root: &Command, error: &clap::Error, arguments: &[String]) -> Option<String> {
     if error.kind() == ErrorKind::UnknownArgument {
         let typed = error.get(ContextKind::InvalidArg)?.to_string();
-        let (flag, advice) = FOREIGN_FLAGS.iter().find(|(flag, _)| *flag == typed)?;
+        let (flag, advice) = ETCDCTL_FLAGS.iter().find(|(flag, _)| *flag == typed)?;
         return Some(format!(
             "unexpected argument '{flag}'. {advice} (see --help)"
         ));

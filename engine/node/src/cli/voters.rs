@@ -63,8 +63,8 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
         let mut before = Vec::new();
         loop {
             let info = client.quorum_info().await?;
-            let mut lines = steps(&info);
-            lines.extend(held_back(client, &info).await?);
+            let mut lines = format_progress(&info);
+            lines.extend(promotion_obstacles(client, &info).await?);
             if lines != before {
                 print(&lines)?;
             }
@@ -108,18 +108,21 @@ fn voters(info: &QuorumInfo) -> String {
 }
 
 /// Formats the progress of a reassignment, with one line for each node that it is waiting for.
-fn steps(info: &QuorumInfo) -> Vec<String> {
+fn format_progress(info: &QuorumInfo) -> Vec<String> {
     let targets = &info.target_voters;
     if targets.is_empty() {
         return vec![format!("{}   no reassignment", voters(info))];
     }
-    let mut lines = vec![format!("{}   {}", voters(info), moving_to(targets))];
-    lines.extend(targets.iter().filter_map(wait));
+    let mut lines = vec![format!("{}   {}", voters(info), format_target(targets))];
+    lines.extend(targets.iter().filter_map(wait_reason));
     lines
 }
 
 /// Returns the leader's reasons for not promoting nodes whose rights other voters lack.
-async fn held_back(client: &mut Client, info: &QuorumInfo) -> Result<Vec<String>, CliError> {
+async fn promotion_obstacles(
+    client: &mut Client,
+    info: &QuorumInfo,
+) -> Result<Vec<String>, CliError> {
     if info.target_voters.is_empty() {
         return Ok(Vec::new());
     }
@@ -147,7 +150,7 @@ async fn held_back(client: &mut Client, info: &QuorumInfo) -> Result<Vec<String>
 }
 
 /// Formats the target voter set of a reassignment.
-pub(super) fn moving_to(targets: &[TargetInfo]) -> String {
+pub(super) fn format_target(targets: &[TargetInfo]) -> String {
     format!(
         "moving to {}",
         listed(targets.iter().map(|target| target.id))
@@ -155,7 +158,7 @@ pub(super) fn moving_to(targets: &[TargetInfo]) -> String {
 }
 
 /// Describes why `target` cannot become a voter yet, or returns `None` if nothing blocks it.
-pub(super) fn wait(target: &TargetInfo) -> Option<String> {
+pub(super) fn wait_reason(target: &TargetInfo) -> Option<String> {
     let id = target.id;
     Some(match target.waits_for? {
         TargetWait::Lagging(records) => format!("node {id} lacks {records} records"),

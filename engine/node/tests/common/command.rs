@@ -14,7 +14,7 @@ pub const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 /// The result of a command that has exited.
 #[derive(Debug)]
-pub struct Finished {
+pub struct CommandResult {
     /// The command's exit status.
     pub status: ExitStatus,
     /// The command's complete standard output.
@@ -25,7 +25,7 @@ pub struct Finished {
     pub took: Duration,
 }
 
-impl Finished {
+impl CommandResult {
     /// Returns the standard output. Panics if the command failed.
     pub fn expect_success(self) -> String {
         assert!(self.status.success(), "{self:?}");
@@ -34,7 +34,7 @@ impl Finished {
 }
 
 /// Runs `quorate` with `arguments` to completion, as [`run`] does.
-pub fn quorate<A: AsRef<OsStr>>(arguments: &[A], input: &str, limit: Duration) -> Finished {
+pub fn quorate<A: AsRef<OsStr>>(arguments: &[A], input: &str, limit: Duration) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(arguments);
     run(command, input, limit)
@@ -44,7 +44,7 @@ pub fn quorate<A: AsRef<OsStr>>(arguments: &[A], input: &str, limit: Duration) -
 ///
 /// # Panics
 /// Kills the command and panics if it has not exited within `limit`.
-pub fn run(mut command: Command, input: &str, limit: Duration) -> Finished {
+pub fn run(mut command: Command, input: &str, limit: Duration) -> CommandResult {
     let start = Instant::now();
     command
         .stdin(Stdio::piped())
@@ -55,7 +55,7 @@ pub fn run(mut command: Command, input: &str, limit: Duration) -> Finished {
     let stderr = drain(child.stderr.take().expect("piped"));
     feed(&mut child, input.to_owned());
     if let Some(status) = poll_until(limit, || child.try_wait().expect("a child to wait for")) {
-        return Finished {
+        return CommandResult {
             status,
             stdout: stdout.join().expect("a reader"),
             stderr: stderr.join().expect("a reader"),

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 
 /// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answered {
+pub struct HttpResponse {
     /// The status code, or 0 if the response was not HTTP.
     pub status: u16,
     /// The response body.
@@ -16,7 +16,7 @@ pub struct Answered {
 
 /// Sends raw bytes to `HOST:PORT`, and reads until the response is complete or the peer
 /// disconnects.
-pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
+pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<HttpResponse> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(WAIT_LIMIT))?;
     stream.set_write_timeout(Some(WAIT_LIMIT))?;
@@ -25,7 +25,7 @@ pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<Answered> {
     let text = String::from_utf8_lossy(&text);
     let (head, body) = text.split_once("\r\n\r\n").unwrap_or((&text, ""));
     let status = head.split(' ').nth(1).and_then(|code| code.parse().ok());
-    Ok(Answered {
+    Ok(HttpResponse {
         status: status.unwrap_or(0),
         body: body.to_owned(),
     })
@@ -60,7 +60,7 @@ fn length_of(bytes: &[u8]) -> Option<usize> {
 }
 
 /// Sends a GET request for `path` and returns the response.
-pub fn get(address: &str, path: &str) -> io::Result<Answered> {
+pub fn get(address: &str, path: &str) -> io::Result<HttpResponse> {
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n");
     exchange(address, request.as_bytes())
 }

@@ -1,6 +1,6 @@
 //! Helpers for tests of conditional writes and reads by key, which use `quorate_client`.
 
-use super::{Finished, TestResult, WAIT_LIMIT, format, run, sign};
+use super::{CommandResult, TestResult, WAIT_LIMIT, format, run, sign};
 use quorate_client::{
     Bytes, Client, ClientOptions, KeyError, ListenerKind, LogRecord, Offset, Start,
 };
@@ -9,7 +9,7 @@ use std::io::Write as _;
 use std::path::Path;
 
 /// Runs `quorate quorum policy` with these settings.
-pub fn set_policy(voters: &Voters, settings: &[&str]) -> Finished {
+pub fn set_policy(voters: &Voters, settings: &[&str]) -> CommandResult {
     let mut command = voters.client(&["quorum", "policy"]);
     command.args(settings.iter().flat_map(|setting| ["--set", setting]));
     run(command, "", WAIT_LIMIT)

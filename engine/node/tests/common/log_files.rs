@@ -58,7 +58,7 @@ pub fn committed_bytes(log_dir: &Path, end_offset: i64) -> Vec<u8> {
 }
 
 /// Returns whether a segment ends with its last batch, instead of with preallocated space.
-pub fn is_cut(segment: &Path) -> bool {
+pub fn is_sealed(segment: &Path) -> bool {
     let file = fs::read(segment).expect("a segment to read");
     let mut rest = &file[..];
     while let Some(batch) = first_batch(rest) {

@@ -157,7 +157,7 @@ impl LoopDisk {
     }
 
     /// Frees the space that [`Self::fill`] has allocated.
-    pub fn make_room(&self) {
+    pub fn free_space(&self) {
         fs::remove_file(self.ballast()).expect("a file to remove");
     }
 

@@ -40,19 +40,19 @@ pub use browser::Browser;
 pub use clients::{
     Record, assert_passing, client_config, consumer_from, read_all, read_topic, watermarks,
 };
-pub use command::{Finished, QUORATE, Running, quorate, run};
+pub use command::{CommandResult, QUORATE, Running, quorate, run};
 pub use dev::Dev;
 pub use door::{Door, Socket};
-pub use http::{Answered, Samples, exchange, get, parse_metrics, scrape};
+pub use http::{HttpResponse, Samples, exchange, get, parse_metrics, scrape};
 pub use load::{Acked, Load, LoadReport, RecordId};
-pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_cut};
+pub use log_files::{assert_same_logs, committed_bytes, copy_files, is_sealed};
 pub use loop_disk::{Kind, LoopDisk, succeeds};
 pub use mounted::Mounted;
 pub use probe::Probe;
 pub use quorate_testbed::{FailureDetection, WAIT_LIMIT, poll_until, wait_for};
 pub use raw::{EpochEnd, PROBE_VALUE, ProducerId, RawClient, batch, numbered_batch, sign};
 pub use seccomp::{Filter, IO_URING, limit_file_size, limit_locked_memory};
-pub use secured::{PASSWORD, Secured, USER, Way};
+pub use secured::{AuthMethod, PASSWORD, Secured, USER};
 pub use server::{
     REFUSAL_LIMIT, assert_refused, contents, format, run_to_exit, server, server_command,
 };
@@ -102,13 +102,17 @@ impl Deadline {
     }
 
     /// Returns whether the deadline is still in the future.
-    pub fn is_ahead(self) -> bool {
+    pub fn is_in_future(self) -> bool {
         Instant::now() < self.end
     }
 
     /// Panics with the description `what` if the deadline has expired.
     pub fn check(self, what: &str) {
-        assert!(self.is_ahead(), "after {:?} still not: {what}", self.limit);
+        assert!(
+            self.is_in_future(),
+            "after {:?} still not: {what}",
+            self.limit
+        );
     }
 }
 

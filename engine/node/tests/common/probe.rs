@@ -13,15 +13,15 @@ const RESPONSES_MIN: usize = 20;
 
 /// A background client that appends one record at a time with `acks=all`, and times each request.
 pub struct Probe {
-    taken: Arc<Mutex<Vec<(Instant, Duration)>>>,
+    samples: Arc<Mutex<Vec<(Instant, Duration)>>>,
     thread: Background<()>,
 }
 
 impl Probe {
     /// Starts a probe against the node at `address`, which must remain the leader.
     pub fn start(address: &str) -> Self {
-        let taken = Arc::new(Mutex::new(Vec::new()));
-        let (out, address) = (Arc::clone(&taken), address.to_owned());
+        let samples = Arc::new(Mutex::new(Vec::new()));
+        let (out, address) = (Arc::clone(&samples), address.to_owned());
         let thread = Background::start(move |stop| {
             let mut client = RawClient::connect(&address).expect("a connection");
             let batch = batch(PROBE_VALUE);
@@ -33,7 +33,7 @@ impl Probe {
                 pause(GAP);
             }
         });
-        Self { taken, thread }
+        Self { samples, thread }
     }
 
     /// Returns the 99th percentile latency of the requests that were sent while `during` ran.
@@ -45,10 +45,10 @@ impl Probe {
         let end = Instant::now();
         // Requests are sequential, so a later response proves that the earlier ones are recorded.
         wait_for("the probe's next response", || {
-            let (sent, _) = *self.taken.lock().expect("no panic").last()?;
+            let (sent, _) = *self.samples.lock().expect("no panic").last()?;
             (sent >= end).then_some(())
         });
-        let taken = self.taken.lock().expect("no panic");
+        let taken = self.samples.lock().expect("no panic");
         let within = taken.iter().filter(|(at, _)| (start..end).contains(at));
         let mut times: Vec<Duration> = within.map(|(_, took)| *took).collect();
         times.sort();
@@ -62,7 +62,7 @@ impl Probe {
     pub fn finish(self) -> Duration {
         self.thread.stop();
         self.thread.join();
-        let taken = self.taken.lock().expect("no panic");
+        let taken = self.samples.lock().expect("no panic");
         taken
             .iter()
             .map(|(_, took)| *took)

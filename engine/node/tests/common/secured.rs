@@ -17,14 +17,14 @@ pub const PASSWORD: &str = "alice's secret";
 
 /// A client's authentication method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum AuthMethod {
     /// SASL over TLS, with the given mechanism.
     Login(&'static str),
     /// Mutual TLS with a client certificate.
     Certificate,
 }
 
-impl Way {
+impl AuthMethod {
     /// Returns the name of the listener that accepts this authentication method.
     pub fn listener(self) -> &'static str {
         match self {
@@ -58,7 +58,7 @@ impl Secured {
     }
 
     /// Starts `count` secured voters that keep their users and ACL rules in the log.
-    pub fn switched(count: u16) -> TestResult<Self> {
+    pub fn with_access_in_log(count: u16) -> TestResult<Self> {
         let secured = Self::of(voters(count).detection(FailureDetection::Fixed))?;
         secured.switch();
         Ok(secured)
@@ -138,7 +138,7 @@ impl Secured {
     }
 
     /// Returns the bootstrap servers for clients with the given authentication method.
-    pub fn bootstrap(&self, way: Way) -> String {
+    pub fn bootstrap(&self, way: AuthMethod) -> String {
         let addresses = self
             .voters
             .ids()
@@ -149,13 +149,13 @@ impl Secured {
     /// Returns the mutual TLS listener of voter 1, with the client settings for it.
     pub fn door(&self) -> TestResult<Door> {
         Ok(Door {
-            address: self.voters.listener(1, Way::Certificate.listener()),
-            security: Some(self.security(Way::Certificate)?),
+            address: self.voters.listener(1, AuthMethod::Certificate.listener()),
+            security: Some(self.security(AuthMethod::Certificate)?),
         })
     }
 
     /// Returns a client's security settings in Kafka's properties format.
-    pub fn settings(&self, way: Way) -> String {
+    pub fn settings(&self, way: AuthMethod) -> String {
         let ca = self.file("ca.pem");
         let trust = format!(
             "ssl.truststore.type=PEM\nssl.truststore.location={}\n",
@@ -163,7 +163,7 @@ impl Secured {
         );
         trust
             + &match way {
-                Way::Login(mechanism) => {
+                AuthMethod::Login(mechanism) => {
                     let module = match mechanism {
                         "PLAIN" => "plain.PlainLoginModule",
                         _ => "scram.ScramLoginModule",
@@ -175,7 +175,7 @@ impl Secured {
                          {login};\n"
                     )
                 }
-                Way::Certificate => format!(
+                AuthMethod::Certificate => format!(
                     "security.protocol=SSL\nssl.keystore.type=PEM\nssl.keystore.location={}\n",
                     self.file(&format!("{USER}.pem")).display()
                 ),
@@ -183,14 +183,14 @@ impl Secured {
     }
 
     /// Writes [`Self::settings`] to a file and returns its path.
-    pub fn settings_file(&self, way: Way) -> TestResult<PathBuf> {
+    pub fn settings_file(&self, way: AuthMethod) -> TestResult<PathBuf> {
         let path = self.file(&format!("{way:?}.properties").replace(['(', ')', '"'], "-"));
         fs::write(&path, self.settings(way))?;
         Ok(path)
     }
 
     /// Returns the security settings as environment variables for the clients in `tests/interop`.
-    pub fn environment(&self, way: Way) -> TestResult<Vec<(&'static str, String)>> {
+    pub fn environment(&self, way: AuthMethod) -> TestResult<Vec<(&'static str, String)>> {
         let path = |name: &str| self.file(name).display().to_string();
         let settings = self.settings_file(way)?.display().to_string();
         let mut all = vec![
@@ -198,8 +198,8 @@ impl Secured {
             ("QUORATE_SETTINGS", settings),
         ];
         match way {
-            Way::Certificate => all.push(("QUORATE_CERT", path(&format!("{USER}.pem")))),
-            Way::Login(_) => {
+            AuthMethod::Certificate => all.push(("QUORATE_CERT", path(&format!("{USER}.pem")))),
+            AuthMethod::Login(_) => {
                 all.push(("QUORATE_USER", USER.to_owned()));
                 all.push(("QUORATE_PASSWORD", PASSWORD.to_owned()));
             }
@@ -208,12 +208,12 @@ impl Secured {
     }
 
     /// Returns the security settings for `quorate_client`.
-    pub fn security(&self, way: Way) -> TestResult<ClientSecurity> {
+    pub fn security(&self, way: AuthMethod) -> TestResult<ClientSecurity> {
         Ok(ClientSecurity::from_file(&self.settings_file(way)?)?)
     }
 
     /// Builds a `quorate` client command that uses the given authentication method.
-    pub fn client(&self, way: Way, arguments: &[&str]) -> TestResult<Command> {
+    pub fn client(&self, way: AuthMethod, arguments: &[&str]) -> TestResult<Command> {
         let mut command = Command::new(QUORATE);
         command
             .args(arguments)

@@ -1,6 +1,6 @@
 //! Helpers that run `quorate format`, and that check nodes which must refuse to start.
 
-use super::{Finished, QUORATE, WAIT_LIMIT, run};
+use super::{CommandResult, QUORATE, WAIT_LIMIT, run};
 use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ use std::time::Duration;
 pub const REFUSAL_LIMIT: Duration = WAIT_LIMIT;
 
 /// Asserts that a command exited with code 1 and a single error line that contains all of `words`.
-pub fn assert_refused(finished: &Finished, words: &[&str]) {
+pub fn assert_refused(finished: &CommandResult, words: &[&str]) {
     assert_eq!(finished.status.code(), Some(1), "{finished:?}");
     let told: Vec<&str> = finished
         .stderr
@@ -31,7 +31,7 @@ pub fn assert_refused(finished: &Finished, words: &[&str]) {
 }
 
 /// Runs `quorate format` with a fixed flush method, which skips its two-second disk benchmark.
-pub fn format(config: &Path, more: &[&str]) -> Finished {
+pub fn format(config: &Path, more: &[&str]) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--flush-method", "parallel", "--config"]);
     command.arg(config).args(more);
@@ -46,12 +46,12 @@ pub fn server_command(config: &Path) -> Command {
 }
 
 /// Runs `quorate server`, which must exit by itself.
-pub fn server(config: &Path) -> Finished {
+pub fn server(config: &Path) -> CommandResult {
     run(server_command(config), "", WAIT_LIMIT)
 }
 
 /// Runs the usual command of a node, which must exit by itself.
-pub fn run_to_exit(voters: &Voters, id: i32) -> Finished {
+pub fn run_to_exit(voters: &Voters, id: i32) -> CommandResult {
     run(voters.node_command(id), "", WAIT_LIMIT)
 }
 

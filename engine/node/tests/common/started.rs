@@ -1,7 +1,7 @@
 //! Nodes that run `quorate start` with command-line flags, for tests of those flags and of
 //! bootstrap. Node ids start at 1, and all timeouts have their defaults.
 
-use super::{Finished, QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, run};
+use super::{CommandResult, QUORATE, Running, TOPIC, TestResult, WAIT_LIMIT, cluster, run};
 use quorate_testbed::{
     Cluster, SKIP_BOOTSTRAP_WAIT, has_finished_bootstrap, needs_any_file_system,
 };
@@ -101,7 +101,7 @@ impl Started {
     }
 
     /// Runs a node that must refuse to start, and returns its output.
-    pub fn refused(&self, id: u16, more: &[&str]) -> Finished {
+    pub fn expect_refused_start(&self, id: u16, more: &[&str]) -> CommandResult {
         run(self.command(id, more), "", WAIT_LIMIT)
     }
 
@@ -187,7 +187,7 @@ impl Started {
     }
 
     /// Runs a client command with the running nodes as its bootstrap servers.
-    pub fn ask(&self, words: &[&str]) -> Finished {
+    pub fn run_client(&self, words: &[&str]) -> CommandResult {
         let running = self.cluster.running().into_iter();
         let servers = Vec::from_iter(running.map(|id| self.client(id as u16))).join(",");
         let mut command = Command::new(QUORATE);
@@ -198,7 +198,7 @@ impl Started {
     /// Repeats a command until it succeeds. Returns its output.
     pub fn until_done(&self, words: &[&str]) -> String {
         self.wait_for(&words.join(" "), || {
-            let finished = self.ask(words);
+            let finished = self.run_client(words);
             finished.status.success().then_some(finished.stdout)
         })
     }

@@ -166,7 +166,7 @@ pub fn at_pace(length: Duration, rate: u32, mut act: impl FnMut()) {
     let deadline = Deadline::after(length);
     let step = Duration::from_millis(5);
     let per_step = (rate / 200).max(1);
-    while deadline.is_ahead() {
+    while deadline.is_in_future() {
         for _ in 0..per_step {
             act();
         }

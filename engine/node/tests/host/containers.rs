@@ -50,7 +50,7 @@ pub fn start_takes_a_volatile_layer_only_with_the_key() -> TestResult {
         return skip("the right to mount a volatile overlayfs");
     };
     let mut node = node_on(&layer.0)?;
-    assert_refused(&node.refused(1, &[]), &["overlayfs", KEY]);
+    assert_refused(&node.expect_refused_start(1, &[]), &["overlayfs", KEY]);
     assert_serves(
         &mut node,
         &["--set", KEY],

@@ -107,7 +107,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     assert_eq!(read_all(&bootstrap).len(), taken, "what it took, it has");
     assert!(voter.is_running(1)?);
 
-    disk.make_room();
+    disk.free_space();
     wait_for("a node that takes records again", || {
         let error = client.produce(&batch(&VALUE)).expect("an answer").error;
         (error == 0).then_some(())
@@ -125,13 +125,13 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     disk.fill(0);
     taken += fill_log(&mut client).0;
     voter.kill(1)?;
-    disk.make_room();
+    disk.free_space();
     disk.fill(0);
     if let Err(error) = voter.start_all() {
         // Btrfs frees the blocks of the reserve file only in a later transaction.
         assert_eq!(kind, Kind::Btrfs, "{error}");
         assert!(error.to_string().contains("bytes free"), "{error}");
-        disk.make_room();
+        disk.free_space();
         voter.start_all()?;
         assert_eq!(read_all(&bootstrap).len(), taken);
         return Ok(voter.stop(1)?);
@@ -144,7 +144,7 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     wait_for("a full disk", || {
         (scrape(&admin)["quorate_disk_full"] == 1.0).then_some(())
     });
-    disk.make_room();
+    disk.free_space();
     voter.append("again\n")?;
     taken += 1;
     assert_eq!(read_all(&bootstrap).len(), taken);
@@ -350,7 +350,7 @@ pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult
     let third = voters.leader_after(second.leader_epoch)?;
     assert_ne!(third.leader_id, full, "one with room stands first");
 
-    disk.make_room();
+    disk.free_space();
     voters.append(&format!("{line}\n"))?;
     voters.wait_until_caught_up(full)?;
     voters.start(second.leader_id)?;
@@ -402,7 +402,7 @@ fn elects_and_restarts_without_a_free_block(kind: Kind) -> TestResult {
     for (filler, disk) in fillers.into_iter().zip(&quorum.disks) {
         filler.stop();
         filler.join();
-        disk.make_room();
+        disk.free_space();
     }
     Ok(voters.append("again\n")?)
 }

@@ -50,7 +50,7 @@ pub fn compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk()
         wait_for("an append", || update(&mut client, number).then_some(()));
     }
     assert!(scrape(&admin)["quorate_snapshot_bytes"] > 0.0);
-    disk.make_room();
+    disk.free_space();
     wait_for("the node to be ready", || {
         (get(&admin, "/readyz").ok()?.status == 200).then_some(())
     });

@@ -198,7 +198,7 @@ fn profile() -> Value {
 }
 
 /// Returns the names of the system calls that the seccomp profile allows.
-fn allowed(profile: &Value) -> Vec<&str> {
+fn allowed_syscalls(profile: &Value) -> Vec<&str> {
     let groups = profile["syscalls"].as_array().expect("groups");
     let names = groups.iter().flat_map(|group| {
         assert_eq!(group["action"], "SCMP_ACT_ALLOW");
@@ -210,7 +210,7 @@ fn allowed(profile: &Value) -> Vec<&str> {
 pub fn the_profile_is_well_formed_and_names_real_calls_once() -> TestResult {
     let profile = profile();
     assert_eq!(profile["defaultAction"], "SCMP_ACT_ERRNO");
-    let (names, numbers) = (allowed(&profile), numbers());
+    let (names, numbers) = (allowed_syscalls(&profile), numbers());
     for name in &names {
         let is_known = numbers.contains_key(name) || X86_ONLY.contains(name);
         assert!(is_known, "{name} is not in this test's table");
@@ -236,7 +236,7 @@ pub fn the_profile_is_well_formed_and_names_real_calls_once() -> TestResult {
 /// Builds a seccomp filter that kills the process on any system call outside the profile.
 pub fn filter() -> Filter {
     let (profile, numbers) = (profile(), numbers());
-    let names = allowed(&profile);
+    let names = allowed_syscalls(&profile);
     let calls: Vec<_> = names
         .iter()
         .filter_map(|name| numbers.get(name).copied())

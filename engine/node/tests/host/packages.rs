@@ -20,7 +20,7 @@ fn is_release() -> bool {
 }
 
 /// Returns a command that runs a function of packages.sh in new namespaces.
-fn isolated(function: &str, built: &str) -> Command {
+fn namespaced_command(function: &str, built: &str) -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--net", "--pid", "--kill-child", "sh"]);
     command
@@ -31,11 +31,11 @@ fn isolated(function: &str, built: &str) -> Command {
 
 fn try_out(function: &str, mut build: Command) -> TestResult {
     let dir = scratch_dir();
-    if let Err(reason) = succeeds(isolated("overlay", "").current_dir(&dir)) {
+    if let Err(reason) = succeeds(namespaced_command("overlay", "").current_dir(&dir)) {
         return skip(&format!("root, namespaces, ip and overlayfs ({reason})"));
     }
     let _alone = DIST.lock();
-    let mut command = isolated(function, &succeeds(build.current_dir(&dir))?);
+    let mut command = namespaced_command(function, &succeeds(build.current_dir(&dir))?);
     command.current_dir(&dir);
     let output = run(command, "", s(180)).expect_success();
     assert!(output.contains("hello from a package"), "{output}");

@@ -22,7 +22,7 @@ fn number(value: &Yaml) -> i64 {
     value.as_i64().expect("a number")
 }
 
-fn isolated() -> Command {
+fn namespaced_command() -> Command {
     let mut command = Command::new("unshare");
     command.args(["--mount", "--net", "--pid", "--mount-proc", "--kill-child"]);
     command
@@ -30,12 +30,12 @@ fn isolated() -> Command {
 
 fn run_example(platform: &str, containers: &[String]) -> TestResult {
     let probe = "ip link set lo up && curl --version && setpriv --reuid 65532 true";
-    if let Err(reason) = succeeds(isolated().args(["bash", "-c", probe])) {
+    if let Err(reason) = succeeds(namespaced_command().args(["bash", "-c", probe])) {
         return skip(&format!("root, namespaces, ip and curl ({reason})"));
     }
     let (_machine, dir) = (MachineLock::acquire()?, scratch_dir());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/host/secured_examples.sh");
-    let mut command = isolated();
+    let mut command = namespaced_command();
     command.arg("bash").arg(script).args([QUORATE, platform]);
     command.args(containers).current_dir(&dir);
     if needs_any_file_system(dir.path()) {

@@ -246,7 +246,7 @@ fn id_of(entry: &Option<Entry>) -> u64 {
     entry.as_ref().map_or(0, id)
 }
 
-fn ask(voters: &Voters, arguments: &[&str]) {
+fn run_client(voters: &Voters, arguments: &[&str]) {
     wait_for(&format!("{arguments:?}"), || {
         run(voters.client(arguments), "", WAIT_LIMIT)
             .status
@@ -264,7 +264,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
         .setting("metadata.log.max.record.bytes.between.snapshots=65536");
     let mut voters = voters.start()?;
     let policy = "quorum policy --set cleanup.policy=compact --set delete.retention.ms=0";
-    ask(&voters, &Vec::from_iter(policy.split(' ')));
+    run_client(&voters, &Vec::from_iter(policy.split(' ')));
     let (history, clients) = History::begin(&voters, true).await?;
     let rounds = std::env::var("ROUNDS").map_or(Ok(2), |rounds| rounds.parse())?;
     for step in 0..5 * rounds {
@@ -287,7 +287,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
             }
             _ => {
                 let target = ["2,3,4", "1,2,3"][step / 5 % 2];
-                ask(
+                run_client(
                     &voters,
                     &["quorum", "reassign", "--voters", target, "--wait"],
                 );

@@ -22,7 +22,8 @@ mod recipes;
 mod toolchain;
 
 use crate::common::{
-    Secured, TOPIC, TestResult, WAIT_LIMIT, Way, fault_voters, kill_while_alone, read_all, run,
+    AuthMethod, Secured, TOPIC, TestResult, WAIT_LIMIT, fault_voters, kill_while_alone, read_all,
+    run,
 };
 use check::{Report, assert_log_clean, assert_read, assert_read_at_least_once};
 use group::{wait_for_commit, wait_for_members};
@@ -90,19 +91,19 @@ struct Client {
 fn pass_a_leader_kill(client: &Client) -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
-    pass(client, &mut voters, &bootstrap, &[])
+    run_leader_kill(client, &mut voters, &bootstrap, &[])
 }
 
 /// Runs the leader kill scenario over TLS, with a login or a client certificate.
-fn pass_it_secured(client: &Client, way: Way) -> TestResult {
+fn pass_it_secured(client: &Client, way: AuthMethod) -> TestResult {
     let mut secured = Secured::of(fault_voters(3))?;
     let (bootstrap, environment) = (secured.bootstrap(way), secured.environment(way)?);
-    pass(client, &mut secured.voters, &bootstrap, &environment)
+    run_leader_kill(client, &mut secured.voters, &bootstrap, &environment)
 }
 
 /// Runs the leader kill scenario. The client connects to `address`, and reads its security settings
 /// from `environment`.
-fn pass(
+fn run_leader_kill(
     client: &Client,
     voters: &mut Voters,
     address: &str,
@@ -323,67 +324,67 @@ fn sarama_with_retries() -> TestResult {
 
 #[test]
 fn kcat_with_a_login() -> TestResult {
-    pass_it_secured(&KCAT, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&KCAT, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn kafka_go_with_a_login() -> TestResult {
-    pass_it_secured(&KAFKA_GO, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&KAFKA_GO, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn sarama_with_a_login() -> TestResult {
-    pass_it_secured(&SARAMA, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&SARAMA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn confluent_with_a_login() -> TestResult {
-    pass_it_secured(&CONFLUENT, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&CONFLUENT, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn kafka_python_with_a_login() -> TestResult {
-    pass_it_secured(&KAFKA_PYTHON, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&KAFKA_PYTHON, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn aiokafka_with_a_login() -> TestResult {
-    pass_it_secured(&AIOKAFKA, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&AIOKAFKA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn java_with_a_login() -> TestResult {
-    pass_it_secured(&JAVA, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&JAVA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn franz_go_with_a_login() -> TestResult {
-    pass_it_secured(&FRANZ_GO, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&FRANZ_GO, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn kafkajs_with_a_login() -> TestResult {
-    pass_it_secured(&KAFKAJS, Way::Login("SCRAM-SHA-256"))
+    pass_it_secured(&KAFKAJS, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
 fn confluent_with_a_certificate() -> TestResult {
-    pass_it_secured(&CONFLUENT, Way::Certificate)
+    pass_it_secured(&CONFLUENT, AuthMethod::Certificate)
 }
 
 #[test]
 fn java_with_a_certificate() -> TestResult {
-    pass_it_secured(&JAVA, Way::Certificate)
+    pass_it_secured(&JAVA, AuthMethod::Certificate)
 }
 
 #[test]
 fn franz_go_with_a_certificate() -> TestResult {
-    pass_it_secured(&FRANZ_GO, Way::Certificate)
+    pass_it_secured(&FRANZ_GO, AuthMethod::Certificate)
 }
 
 #[test]
 fn kafkajs_with_a_certificate() -> TestResult {
-    pass_it_secured(&KAFKAJS, Way::Certificate)
+    pass_it_secured(&KAFKAJS, AuthMethod::Certificate)
 }
 
 #[test]
@@ -402,7 +403,7 @@ fn the_table_names_the_versions_that_are_tested() {
 #[test]
 fn librdkafkas_admin_client_changes_users_and_rules() -> TestResult {
     let python = Toolchain::Python.prepare();
-    let secured = Secured::switched(3)?;
+    let secured = Secured::with_access_in_log(3)?;
     let mut command = python.command("admin_confluent.py");
     command.arg(secured.voters.bootstrap());
     let said = run(command, "", WAIT_LIMIT).expect_success();

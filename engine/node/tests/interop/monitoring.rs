@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-fn shipped(name: &str) -> PathBuf {
+fn packaged_file(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("../../packaging/monitoring")
         .join(name)
@@ -32,7 +32,7 @@ impl Prometheus {
         let targets: Vec<_> = voters.ids().map(|id| voters.admin_address(id)).collect();
         let config = json!({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [shipped("alerts.yml")],
+            "rule_files": [packaged_file("alerts.yml")],
             "scrape_configs": [{"job_name": "quorate", "static_configs": [{"targets": targets}]}],
         });
         fs::write(
@@ -98,8 +98,8 @@ impl Prometheus {
 
 #[test]
 fn every_alert_has_a_test_that_promtool_passes() -> TestResult {
-    let tests = fs::read_to_string(shipped("alerts.test.yml"))?;
-    for line in fs::read_to_string(shipped("alerts.yml"))?.lines() {
+    let tests = fs::read_to_string(packaged_file("alerts.test.yml"))?;
+    for line in fs::read_to_string(packaged_file("alerts.yml"))?.lines() {
         if let Some((_, name)) = line.split_once("- alert: ") {
             assert!(tests.contains(&format!("- name: {name}\n")), "{name}");
         }
@@ -107,7 +107,7 @@ fn every_alert_has_a_test_that_promtool_passes() -> TestResult {
     for (verb, file) in [("check", "alerts.yml"), ("test", "alerts.test.yml")] {
         let output = Command::new("promtool")
             .args([verb, "rules"])
-            .arg(shipped(file))
+            .arg(packaged_file(file))
             .output()?;
         assert!(output.status.success(), "{output:?}");
     }
@@ -118,7 +118,7 @@ fn every_alert_has_a_test_that_promtool_passes() -> TestResult {
 fn the_dashboard_and_the_alerts_follow_a_quorum_that_loses_its_majority() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let prometheus = Prometheus::start(&voters)?;
-    let dashboard: Value = serde_json::from_slice(&fs::read(shipped("dashboard.json"))?)?;
+    let dashboard: Value = serde_json::from_slice(&fs::read(packaged_file("dashboard.json"))?)?;
     prometheus.wait_for_tiles(
         &dashboard,
         &[
@@ -134,7 +134,7 @@ fn the_dashboard_and_the_alerts_follow_a_quorum_that_loses_its_majority() -> Tes
             .then_some(())
     });
 
-    for word in words(&fs::read_to_string(shipped("alerts.yml"))?) {
+    for word in words(&fs::read_to_string(packaged_file("alerts.yml"))?) {
         if word.starts_with("quorate_") || word.starts_with("kafka_") {
             wait_for(&format!("the leader exports {word}"), || {
                 let leader = voters.admin_address(voters.try_leader()?.leader_id);

@@ -3,7 +3,7 @@
 //! The clients go to `$QUORATE_INTEROP_CACHE`, or by default to `~/.cache/quorate-interop`, and are
 //! only reinstalled when their pins change. If a required tool is missing, the failure names it.
 
-use crate::common::{Finished, WAIT_LIMIT, run, s};
+use crate::common::{CommandResult, WAIT_LIMIT, run, s};
 use std::env;
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -321,7 +321,7 @@ pub fn with<A: AsRef<OsStr>>(mut command: Command, arguments: &[A]) -> Command {
     command
 }
 
-fn try_run(tool: &str, arguments: &[&str]) -> Option<Finished> {
+fn try_run(tool: &str, arguments: &[&str]) -> Option<CommandResult> {
     Command::new(tool).args(arguments).output().ok()?; // no such program
     Some(run(with(Command::new(tool), arguments), "", WAIT_LIMIT))
 }

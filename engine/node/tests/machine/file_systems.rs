@@ -4,7 +4,7 @@ use crate::common::{
     Started, TestResult, assert_refused, copy_files, fixed_voter, format, get, scratch_dir, server,
     voter,
 };
-use crate::harness::{Need, Trial, brief, trial};
+use crate::harness::{HostRequirement, Trial, brief, trial};
 use quorate_storage::{DataDirError, FsKind, check_data_dir};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -12,18 +12,19 @@ use tempfile::TempDir;
 
 const KEY: &str = "log.dirs.any.file.system=true";
 
-const DURABLE: Need = || {
+const DURABLE: HostRequirement = || {
     let lack = |error| format!("needs a durable file system: {}", brief(&error));
     check_data_dir(scratch_dir().path()).map(drop).map_err(lack)
 };
 
-const TMPFS: Need = || find_tmpfs().map(drop);
+const TMPFS: HostRequirement = || find_tmpfs().map(drop);
 
 /// Requires a writable tmpfs, and a build directory that a node accepts without [`KEY`].
-const DISK_AND_TMPFS: Need = || match quorate_testbed::needs_any_file_system(scratch_dir().path()) {
-    true => Err("needs a build directory on a disk".to_owned()),
-    false => TMPFS(),
-};
+const DISK_AND_TMPFS: HostRequirement =
+    || match quorate_testbed::needs_any_file_system(scratch_dir().path()) {
+        true => Err("needs a build directory on a disk".to_owned()),
+        false => TMPFS(),
+    };
 
 pub fn all() -> Vec<Trial> {
     macro_rules! with {
@@ -136,7 +137,7 @@ fn server_takes_memory_with_the_key() -> TestResult {
 fn start_refuses_memory_until_the_key_allows_it() -> TestResult {
     let mut nodes = Started::in_dir(1, find_tmpfs()?)?;
     nodes.takes_any_file_system = false;
-    assert_refused(&nodes.refused(1, &[]), &["tmpfs", KEY]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["tmpfs", KEY]);
     assert!(!nodes.dir(1).exists());
 
     nodes.start_new(1, &["--set", KEY]);

@@ -4,8 +4,9 @@
 
 use crate::common::stranger::resident_bytes;
 use crate::common::{
-    Answered, RawClient, Samples, TestResult, WAIT_LIMIT, assert_refused, batch, committed_bytes,
-    exchange, fault_voters, fixed_voter, get, s, scrape, server, voter, voters, wait_for,
+    HttpResponse, RawClient, Samples, TestResult, WAIT_LIMIT, assert_refused, batch,
+    committed_bytes, exchange, fault_voters, fixed_voter, get, s, scrape, server, voter, voters,
+    wait_for,
 };
 use rustix::process::Signal;
 use std::io::Write;
@@ -13,12 +14,12 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::time::Instant;
 
-fn ready(address: &str) -> Option<Answered> {
+fn ready(address: &str) -> Option<HttpResponse> {
     get(address, "/readyz?verbose").ok()
 }
 
 /// Waits until `/readyz` responds with `status` and a body that contains `words`.
-fn wait_until_ready_says(address: &str, status: u16, words: &str) -> Answered {
+fn wait_until_ready_says(address: &str, status: u16, words: &str) -> HttpResponse {
     let what = format!("/readyz of {address} says {status} with {words:?}");
     wait_for(&what, || {
         ready(address).filter(|said| said.status == status && said.body.contains(words))
@@ -46,7 +47,7 @@ fn a_node_is_ready_with_a_leader_and_live_without_one() -> TestResult {
     for id in 1..=3 {
         voters.wait_for(&format!("node {id} is ready and names the leader"), || {
             let words = format!("node {} leads epoch", voters.try_leader()?.leader_id);
-            let Answered { status, body } = ready(&voters.admin_address(id))?;
+            let HttpResponse { status, body } = ready(&voters.admin_address(id))?;
             (status == 200 && body.contains("ok\n") && body.contains(&words)).then_some(())
         })?;
     }
@@ -151,7 +152,8 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
             let fetched = sample(&samples, "quorate_fetched_records_total");
             assert!((50.0..=high_watermark).contains(&fetched), "{fetched}");
             assert!(sample(&samples, &raft("fetch_records_rate")) > 0.0);
-            let [parts, total] = ["flush", "total"].map(|stage| replicated(&samples, stage));
+            let [parts, total] =
+                ["flush", "total"].map(|stage| replication_seconds(&samples, stage));
             assert!(0.0 < parts && parts <= total, "{parts} {total}");
         }
     }
@@ -159,7 +161,7 @@ fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
 }
 
 /// Returns the total seconds spent in a stage of replication.
-fn replicated(samples: &Samples, stage: &str) -> f64 {
+fn replication_seconds(samples: &Samples, stage: &str) -> f64 {
     let name = format!("quorate_replicate_stage_seconds_sum{{stage=\"{stage}\"}}");
     sample(samples, &name)
 }
@@ -180,7 +182,7 @@ fn check_leader(samples: &Samples, log_end: f64, logged_batches: f64) {
     let total = sample(samples, "quorate_commit_stage_seconds_sum{stage=\"total\"}");
     let commit = sample(samples, "quorate_commit_seconds_sum");
     assert!(total >= commit && commit > 0.0, "{total} {commit}");
-    let wire = replicated(samples, "wire");
+    let wire = replication_seconds(samples, "wire");
     assert!(
         0.0 < wire && wire < 2.0 * commit,
         "of two followers: {wire}"

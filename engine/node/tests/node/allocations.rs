@@ -114,7 +114,7 @@ impl Node {
             flushed: Offset(0),
         };
         for _ in 0..3 {
-            node.turn();
+            node.run_iteration();
             node.flush();
         }
         assert_eq!(node.member.replica.raft().role(), Role::Leader);
@@ -122,7 +122,7 @@ impl Node {
     }
 
     /// Runs one iteration of the event loop, and completes all requested work immediately.
-    fn turn(&mut self) {
+    fn run_iteration(&mut self) {
         self.now.instant = Instant(self.now.instant.0 + 100_000);
         self.member.finish_turn(self.now);
         while let Some(work) = self.member.next_work(self.now) {
@@ -164,7 +164,7 @@ impl Node {
             located,
         });
         self.member.on_log_event(self.now, &flushed);
-        self.turn();
+        self.run_iteration();
     }
 
     /// Commits the Produce requests in `frames`, and returns the total size of the responses.
@@ -182,7 +182,7 @@ impl Node {
             self.member
                 .on_client_request(self.now, Lane::Clients, origin, request);
         }
-        self.turn();
+        self.run_iteration();
         self.flush();
         let output = self.connection.take_output().expect("answers");
         let bytes = output.len();

@@ -78,7 +78,7 @@ fn batch(offset: i64) -> Vec<u8> {
 }
 
 /// Builds a batch with `bytes` written at position `at`, and with a valid checksum.
-fn forged(offset: i64, at: usize, bytes: &[u8]) -> Vec<u8> {
+fn forged_batch(offset: i64, at: usize, bytes: &[u8]) -> Vec<u8> {
     let mut batch = batch(offset);
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     let crc = crc32c(&batch[21..]);
@@ -87,7 +87,7 @@ fn forged(offset: i64, at: usize, bytes: &[u8]) -> Vec<u8> {
 }
 
 /// Delivers `batches` to a follower, and returns the numbers of appends and of corruption reports.
-fn appended(batches: &[Vec<u8>]) -> (usize, usize) {
+fn deliver_batches(batches: &[Vec<u8>]) -> (usize, usize) {
     let (mut replica, id) = follower();
     let response = Response::Fetch(FetchResponse {
         error: ErrorCode::NONE,
@@ -121,9 +121,12 @@ fn appended(batches: &[Vec<u8>]) -> (usize, usize) {
 
 #[test]
 fn sound_batches_are_appended_and_nobody_is_blamed() {
-    assert_eq!(appended(&[batch(0), batch(1), batch(2)]), (3, 0));
+    assert_eq!(deliver_batches(&[batch(0), batch(1), batch(2)]), (3, 0));
     // A truncated last batch is normal in a Fetch response, and is ignored.
-    assert_eq!(appended(&[batch(0), batch(1)[..70].to_vec()]), (1, 0));
+    assert_eq!(
+        deliver_batches(&[batch(0), batch(1)[..70].to_vec()]),
+        (1, 0)
+    );
 }
 
 #[test]
@@ -132,10 +135,13 @@ fn damage_behind_the_first_batch_is_reported_and_not_appended() {
     flipped[65] ^= 1;
     for damaged in [
         flipped,
-        forged(1, 57, &(-1_i32).to_be_bytes()),
-        forged(1, 22, &[7]),
+        forged_batch(1, 57, &(-1_i32).to_be_bytes()),
+        forged_batch(1, 22, &[7]),
     ] {
-        assert_eq!(appended(&[batch(0), damaged.clone(), batch(2)]), (1, 1));
-        assert_eq!(appended(&[damaged]), (0, 1));
+        assert_eq!(
+            deliver_batches(&[batch(0), damaged.clone(), batch(2)]),
+            (1, 1)
+        );
+        assert_eq!(deliver_batches(&[damaged]), (0, 1));
     }
 }

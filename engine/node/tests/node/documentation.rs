@@ -3,7 +3,7 @@
 
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
-use super::pages::{Page, pages, quoted, root};
+use super::pages::{Page, code_spans, pages, root};
 use crate::common;
 
 use common::{TestResult, WAIT_LIMIT, get, quorate, run, voter};
@@ -31,7 +31,7 @@ fn every_metric_that_a_page_names_is_there() -> TestResult {
     let mut named = 0;
     for Page { name, text } in pages() {
         for code in
-            quoted(&text).filter(|code| !code.contains(['/', '*', '-']) && !code.contains("::"))
+            code_spans(&text).filter(|code| !code.contains(['/', '*', '-']) && !code.contains("::"))
         {
             for word in words(code).filter(|word| prefixes.iter().any(|p| word.starts_with(p))) {
                 named += 1;
@@ -104,7 +104,7 @@ fn every_file_that_a_page_names_is_there() {
         sources.iter().any(|source| code.starts_with(source)) && !code.contains(['*', ' ', '<'])
     };
     for Page { name, text } in pages() {
-        for path in quoted(&text).filter(is_path) {
+        for path in code_spans(&text).filter(is_path) {
             assert!(root().join(path).exists(), "{name} names {path}");
         }
     }
@@ -138,7 +138,7 @@ fn every_test_that_the_page_of_cases_names_is_there() {
         code.matches('_').count() >= 3 && code.chars().all(letters)
     };
     let mut named = 0;
-    for name in quoted(&page).filter(is_test) {
+    for name in code_spans(&page).filter(is_test) {
         named += 1;
         assert!(sources.contains(&format!("fn {name}(")), "no test {name}");
     }

@@ -3,7 +3,9 @@
 #![allow(clippy::disallowed_methods)] // deadlines of the harness
 
 use crate::common::keys::client_of;
-use crate::common::{Finished, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape, voter};
+use crate::common::{
+    CommandResult, QUORATE, TestResult, WAIT_LIMIT, fixed_voter, run, scrape, voter,
+};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::Voters;
 use serde_json::Value;
@@ -11,7 +13,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-fn format(config: &Path, more: &[&str]) -> Finished {
+fn format(config: &Path, more: &[&str]) -> CommandResult {
     let mut command = Command::new(QUORATE);
     command.args(["format", "--config"]).arg(config).args(more);
     run(command, "", WAIT_LIMIT)

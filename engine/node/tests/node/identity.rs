@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Returns a single voter that has committed this number of records and has then been killed.
-fn used(records: usize) -> TestResult<Voters> {
+fn killed_voter(records: usize) -> TestResult<Voters> {
     let mut voter = fixed_voter().start()?;
     if records > 0 {
         voter.append(&"a record\n".repeat(records))?;
@@ -67,7 +67,7 @@ fn a_data_directory_that_is_not_there_is_not_made() -> TestResult {
 /// The existence of `meta.properties` proves that the directory once had a log.
 #[test]
 fn start_without_the_log_or_its_segments_is_refused() -> TestResult {
-    let voter = used(3)?;
+    let voter = killed_voter(3)?;
     let (log, away) = (voter.log_dir(1), voter.data_dir(1).with_extension("away"));
     fs::rename(&log, &away)?;
     assert_start_refused(&voter, &["its log is missing"]);
@@ -90,7 +90,7 @@ fn start_without_the_log_or_its_segments_is_refused() -> TestResult {
 #[test]
 fn start_with_a_missing_or_damaged_quorum_state_is_refused() -> TestResult {
     for records in [0, 3] {
-        let mut voter = used(records)?;
+        let mut voter = killed_voter(records)?;
         let file = voter.log_dir(1).join("quorum-state");
         let good = fs::read(&file)?;
         let path = file.to_string_lossy();
@@ -120,7 +120,7 @@ fn start_with_a_missing_or_damaged_quorum_state_is_refused() -> TestResult {
 /// An outdated vote file has a lower epoch than the log.
 #[test]
 fn start_with_an_older_copy_of_quorum_state_is_refused() -> TestResult {
-    let mut voter = used(1)?;
+    let mut voter = killed_voter(1)?;
     let file = voter.log_dir(1).join("quorum-state");
     let old = fs::read(&file)?;
     voter.start_all()?;
@@ -139,7 +139,7 @@ fn without_checksum(text: &str) -> String {
 /// A flipped bit in the vote file could produce an epoch that no other voter accepts.
 #[test]
 fn a_vote_file_with_an_epoch_far_ahead_of_the_log_is_refused() -> TestResult {
-    let voter = used(1)?;
+    let voter = killed_voter(1)?;
     let file = voter.log_dir(1).join("quorum-state");
     let text = without_checksum(&fs::read_to_string(&file)?);
     let leapt = text.replacen("\"leaderEpoch\":1", "\"leaderEpoch\":134217729", 1);
@@ -196,7 +196,7 @@ fn a_node_killed_at_any_moment_starts_again_in_a_later_epoch() -> TestResult {
 /// The error shows both the configured value and the stored value.
 #[test]
 fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() -> TestResult {
-    let mut voter = used(1)?;
+    let mut voter = killed_voter(1)?;
     let text = fs::read_to_string(voter.config(1))?;
     let address = voter.peer_address(1);
     let voters = format!("controller.quorum.voters=1@{address}");
@@ -257,7 +257,7 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
 /// accident, because the quorum would lose its vote and the node would then accept any voter list.
 #[test]
 fn a_used_voter_without_configured_voters_is_refused_and_keeps_its_stored_voters() -> TestResult {
-    let mut voter = used(1)?;
+    let mut voter = killed_voter(1)?;
     let text = fs::read_to_string(voter.config(1))?;
     let bootstrap = "controller.quorum.bootstrap.servers=127.0.0.1:1";
     voter.set(1, &format!("controller.quorum.voters=\n{bootstrap}"))?;
@@ -278,7 +278,7 @@ fn a_used_voter_without_configured_voters_is_refused_and_keeps_its_stored_voters
 /// The node uses a kernel file lock, so the content of the lock file is irrelevant.
 #[test]
 fn node_starts_whatever_its_lock_file_contains() -> TestResult {
-    let mut voter = used(1)?;
+    let mut voter = killed_voter(1)?;
     let lock = fs::read_dir(voter.data_dir(1))?
         .map(|entry| entry.expect("an entry").path())
         .find(|path| path.to_string_lossy().contains("lock"))
@@ -347,7 +347,7 @@ fn copy_dir(from: &Path, to: &Path) {
 /// The error names the file whose format version is unknown.
 #[test]
 fn files_of_a_later_release_are_refused_and_left_alone() -> TestResult {
-    let voter = used(1)?;
+    let voter = killed_voter(1)?;
     let (data_dir, log) = (voter.data_dir(1), voter.log_dir(1));
     let later = |path: &Path, from: &str, to: &str, words: &[&str]| {
         let good = fs::read_to_string(path).expect("a file");

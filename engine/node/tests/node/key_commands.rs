@@ -28,7 +28,7 @@ for size in 263000 8000000; do
 done
 "#;
 
-const PRINTED: &str = r#"4
+const EXPECTED_OUTPUT: &str = r#"4
 [0]
 {"offset":5}
 [0]
@@ -74,7 +74,7 @@ fn commands_keep_bytes_and_have_their_own_exit_codes() -> TestResult {
     let finished = run(script, "", WAIT_LIMIT);
     assert_eq!(
         finished.stdout,
-        PRINTED.replace("\\\n", ""),
+        EXPECTED_OUTPUT.replace("\\\n", ""),
         "{}",
         finished.stderr
     );

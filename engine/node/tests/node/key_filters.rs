@@ -19,9 +19,9 @@ metadata.log.max.record.bytes.between.snapshots=1048576";
 
 /// A counter of the record bytes in Fetch responses, plus 100 bytes of overhead per response.
 #[derive(Default)]
-struct Received(AtomicUsize);
+struct ReceivedBytes(AtomicUsize);
 
-impl Witness for Received {
+impl Witness for ReceivedBytes {
     fn on_request(&self, _: NodeId, _: NodeId, _: &ApiRequest) {}
 
     fn on_answer(&self, _: NodeId, _: NodeId, _: &ApiRequest, answer: &ApiResponse) {
@@ -35,7 +35,7 @@ impl Witness for Received {
     }
 }
 
-impl Received {
+impl ReceivedBytes {
     #[track_caller]
     fn assert_below(&self, bytes_max: usize) {
         let bytes = self.0.swap(0, SeqCst);
@@ -43,10 +43,10 @@ impl Received {
     }
 }
 
-fn relayed_voter() -> TestResult<(Voters, Arc<Received>)> {
+fn relayed_voter() -> TestResult<(Voters, Arc<ReceivedBytes>)> {
     let (mut voter, received) = (
         voter().setting(SMALL).configure()?,
-        Arc::<Received>::default(),
+        Arc::<ReceivedBytes>::default(),
     );
     let port = voter.free_port(1);
     Network::overheard_by(received.clone()).relay(port, 1, voter.port(1))?;

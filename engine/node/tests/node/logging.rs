@@ -19,13 +19,13 @@ use std::time::{Duration, Instant};
 const LINES: usize = 6_000;
 
 /// A node whose log output goes to a pipe instead of the cluster's log file.
-struct Piped {
+struct PipedNode {
     child: Process,
     client: String,
     admin: String,
 }
 
-impl Piped {
+impl PipedNode {
     /// Starts the node and waits until it is ready. Also returns the read end of the pipe.
     fn start(voter: &Voters, arguments: &[&str]) -> (Self, ChildStderr) {
         let mut command = voter.node_command(1);
@@ -82,18 +82,18 @@ impl Piped {
     }
 }
 
-fn dropped(samples: &Samples) -> f64 {
+fn dropped_lines(samples: &Samples) -> f64 {
     samples["quorate_logging_dropped_lines_total"]
 }
 
 #[test]
 fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> TestResult {
     let voter = voter().configure()?;
-    let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
+    let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     let calm = piped.commit(200);
     piped.cause_lines(LINES);
     wait_for("lines are dropped", || {
-        (dropped(&scrape(&piped.admin)) > 0.0).then_some(())
+        (dropped_lines(&scrape(&piped.admin)) > 0.0).then_some(())
     });
     let blocked = piped.commit(200);
     assert!(
@@ -126,7 +126,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> Test
 #[test]
 fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
     let voter = voter().configure()?;
-    let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
+    let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     piped.cause_lines(LINES);
     assert!(piped.stop().success());
     drop(log);
@@ -136,7 +136,7 @@ fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
 #[test]
 fn a_node_goes_on_when_the_reader_of_its_log_is_gone() -> TestResult {
     let voter = voter().configure()?;
-    let (mut piped, log) = Piped::start(&voter, &["--log-level", "debug"]);
+    let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     drop(log);
     piped.cause_lines(100);
     piped.commit(20);
@@ -147,7 +147,7 @@ fn a_node_goes_on_when_the_reader_of_its_log_is_gone() -> TestResult {
 #[test]
 fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
     let voter = fixed_voter().format()?;
-    let (mut piped, mut log) = Piped::start(&voter, &["--log-format", "json"]);
+    let (mut piped, mut log) = PipedNode::start(&voter, &["--log-format", "json"]);
     assert!(piped.stop().success());
     let mut text = String::new();
     log.read_to_string(&mut text).expect("a log");
@@ -170,7 +170,7 @@ fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
 fn a_slow_commit_is_told_with_its_stage() -> TestResult {
     // Committing 4 MB takes longer than 1 ms on any real disk.
     let voter = voter().setting("commit.slow.ms=1").configure()?;
-    let (mut piped, log) = Piped::start(&voter, &[]);
+    let (mut piped, log) = PipedNode::start(&voter, &[]);
     let mut lines = BufReader::new(log).lines().map_while(Result::ok);
     let big = batch(&vec![b'x'; 4_000_000]);
     let mut client = RawClient::connect(&piped.client).expect("a client listener");
@@ -201,7 +201,7 @@ fn an_error_at_the_end_is_the_last_line() -> TestResult {
 fn strangers_cannot_fill_the_log() -> TestResult {
     let voter = voter().configure()?;
     let begun = Instant::now();
-    let (mut piped, mut log) = Piped::start(&voter, &[]);
+    let (mut piped, mut log) = PipedNode::start(&voter, &[]);
     piped.cause_lines(500);
     let broken = "quorate_connections_broken_total{listener=\"client\",loop=\"raft\"}";
     wait_for("all of them are counted", || {

@@ -12,10 +12,10 @@ use quorate_testbed::Voters;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const NOTE: &str = "quorate-end.tmp";
+const END_CHECKPOINT_FILE: &str = "quorate-end.tmp";
 
 /// A single voter that was killed after it had acknowledged records.
-struct Killed {
+struct KilledVoter {
     voter: Voters,
     log: PathBuf,
     /// The segment files in offset order.
@@ -37,7 +37,7 @@ fn segments(log: &Path) -> Vec<PathBuf> {
     found
 }
 
-impl Killed {
+impl KilledVoter {
     fn new() -> TestResult<Self> {
         let mut voter = voter().configure()?;
         let log = voter.log_dir(1);
@@ -85,7 +85,7 @@ impl Killed {
 
 #[test]
 fn a_killed_node_whose_last_segment_is_empty_cut_or_missing_does_not_start() -> TestResult {
-    let mut killed = Killed::new()?;
+    let mut killed = KilledVoter::new()?;
     let whole = fs::read(killed.last()).expect("a segment");
     let second = batches(&whole).nth(1).expect("two batches").expect("whole");
     for len in [0, second.1.end] {
@@ -109,7 +109,7 @@ fn a_killed_node_whose_last_segment_is_an_older_copy_does_not_start() -> TestRes
     let log_end = FIRST_OFFSET + 1010;
     // The node records its log end offset about once per second.
     wait_for("the note of the log's end", || {
-        let note = fs::read_to_string(log.join(NOTE)).ok()?;
+        let note = fs::read_to_string(log.join(END_CHECKPOINT_FILE)).ok()?;
         let end: i64 = note.split(' ').nth(1)?.parse().ok()?;
         (end >= log_end).then_some(())
     });
@@ -117,7 +117,7 @@ fn a_killed_node_whose_last_segment_is_an_older_copy_does_not_start() -> TestRes
     let whole = fs::read(&segment).expect("a segment");
     fs::write(&segment, copy).expect("an older copy");
     let segments = segments(&log);
-    let mut killed = Killed {
+    let mut killed = KilledVoter {
         voter,
         log,
         segments,
@@ -133,7 +133,7 @@ fn a_killed_node_whose_last_segment_is_an_older_copy_does_not_start() -> TestRes
 
 #[test]
 fn empty_snapshot_file_does_not_replace_a_missing_first_segment() -> TestResult {
-    let mut killed = Killed::new()?;
+    let mut killed = KilledVoter::new()?;
     let first = fs::read(&killed.segments[0]).expect("a segment");
     let name = killed.last().file_stem().expect("a name").to_string_lossy();
     let snapshot = killed.log.join(format!("{name}-0000000001.checkpoint"));

@@ -49,7 +49,7 @@ pub fn pages() -> Vec<Page> {
 }
 
 /// Returns the parts of `text` that are enclosed in backticks.
-pub fn quoted(text: &str) -> impl Iterator<Item = &str> {
+pub fn code_spans(text: &str) -> impl Iterator<Item = &str> {
     text.split('`').skip(1).step_by(2)
 }
 
@@ -117,7 +117,7 @@ impl Page {
         for block in &blocks {
             text = text.replace(&block.code, "");
         }
-        let inline = quoted(&text).map(str::to_owned);
+        let inline = code_spans(&text).map(str::to_owned);
         lines.chain(inline).collect()
     }
 }

@@ -93,7 +93,7 @@ fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
     nodes.kill(3);
     nodes.empty(1);
     assert_no_leader(&nodes, &[1]);
-    assert!(!nodes.ask(&["put", "color", "red"]).status.success());
+    assert!(!nodes.run_client(&["put", "color", "red"]).status.success());
 
     nodes.start(3);
     nodes.wait_for_log(1, "run: quorate quorum reassign --voters 1,2,3");
@@ -122,7 +122,7 @@ fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> Te
     let dir = nodes.dir(3).display().to_string();
     let config = format!("{dir}/commands.properties");
     let recover = ["recover", "--dir", &dir, "--config", &config];
-    nodes.ask(&recover).expect_success();
+    nodes.run_client(&recover).expect_success();
     (1..=3).for_each(|id| nodes.start(id));
     assert_eq!(nodes.get("color"), "blue");
     nodes.wait_for_log(3, "Keep the list if the others are to vote again");
@@ -212,17 +212,23 @@ fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
         ),
         (&["--config", &file], "SSL://:9092"),
     ] {
-        assert_refused(&nodes.refused(1, flags), &[words]);
+        assert_refused(&nodes.expect_refused_start(1, flags), &[words]);
     }
     for address in [nodes.client(1), nodes.peer(1), nodes.admin(1)] {
         let _taken = TcpListener::bind(&address)?;
-        assert_refused(&nodes.refused(1, &[]), &["cannot listen on", &address]);
+        assert_refused(
+            &nodes.expect_refused_start(1, &[]),
+            &["cannot listen on", &address],
+        );
     }
     assert!(!nodes.dir(1).exists());
 
     nodes.start_new(1, &[]);
     nodes.put("color", "blue");
-    assert_refused(&nodes.refused(1, &[]), &["is in use by another process"]);
+    assert_refused(
+        &nodes.expect_refused_start(1, &[]),
+        &["is in use by another process"],
+    );
     nodes.kill(1);
     let (dir, before) = (nodes.dir(1), contents(&nodes.dir(1)));
     let flags = [
@@ -232,7 +238,7 @@ fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
         &nodes.list(&[2]),
     ];
     assert_refused(
-        &nodes.refused(2, &flags),
+        &nodes.expect_refused_start(2, &flags),
         &["belongs to another node", "--id"],
     );
     assert!(contents(&dir) == before);
@@ -250,7 +256,7 @@ fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
     nodes.wait_for_bootstrap(8);
     nodes.kill(3);
     let before = contents(nodes.dir(8).as_path());
-    let refused = nodes.refused(3, &["--dir", &other]);
+    let refused = nodes.expect_refused_start(3, &["--dir", &other]);
     assert_refused(&refused, &["another cluster", "--dir"]);
     assert!(contents(nodes.dir(8).as_path()) == before);
     assert_eq!(nodes.get("color"), "blue");
@@ -326,7 +332,7 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
     assert!(nodes.until_done(&["tail", &servers]).contains("hello"));
     let policy = nodes.until_done(&["quorum", "policy", &servers]);
     assert!(policy.contains("conditions=off"), "{policy}");
-    let added = nodes.ask(&["quorum", "remove-voter", "--id", "3", &servers]);
+    let added = nodes.run_client(&["quorum", "remove-voter", "--id", "3", &servers]);
     assert!(added.stderr.contains("quorate quorum upgrade"), "{added:?}");
 
     for id in [1, 2] {

@@ -52,7 +52,7 @@ fn start_serves_its_topic_and_names_it_if_a_restart_has_another() -> TestResult 
     nodes.start_with(1, &["--topic", "purchases"]);
     nodes.until_done(&["put", "color", "blue", "--topic", "purchases"]);
     nodes.stop(1);
-    let refused = nodes.refused(1, &[]);
+    let refused = nodes.expect_refused_start(1, &[]);
     assert!(refused.stderr.contains("--topic purchases"), "{refused:?}");
     Ok(())
 }

@@ -35,7 +35,7 @@ fn the_log_the_probe_and_the_client_name_the_awaited_voter() -> TestResult {
 fn nothing_is_formatted_without_the_certificate_or_in_a_directory_of_etcd() -> TestResult {
     let nodes = Started::new(1)?;
     let tls = "listener.security.protocol.map=CLIENT:SSL,CONTROLLER:PLAINTEXT";
-    let refused = nodes.refused(
+    let refused = nodes.expect_refused_start(
         1,
         &["--set", tls, "--set", "ssl.keystore.location=none.pem"],
     );
@@ -43,7 +43,10 @@ fn nothing_is_formatted_without_the_certificate_or_in_a_directory_of_etcd() -> T
     assert!(!nodes.dir(1).exists());
 
     fs::create_dir_all(nodes.dir(1).join("member/snap"))?;
-    assert_refused(&nodes.refused(1, &[]), &["a data directory of etcd"]);
+    assert_refused(
+        &nodes.expect_refused_start(1, &[]),
+        &["a data directory of etcd"],
+    );
     assert!(!nodes.dir(1).join("meta.properties").exists());
     Ok(())
 }

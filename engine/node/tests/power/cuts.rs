@@ -91,7 +91,7 @@ impl Run {
 
     /// Cuts the power of `victims` when one of them reaches `moment`, checks their disks, and
     /// restarts them.
-    fn cut(&mut self, victims: &[i32], moment: Moment, lost_percent: u8) -> TestResult {
+    fn cut_power_at(&mut self, victims: &[i32], moment: Moment, lost_percent: u8) -> TestResult {
         self.writers.wait_for_acks(40);
         for id in victims {
             self.quorum.voters.wait_until_caught_up(*id)?;
@@ -176,14 +176,14 @@ fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
         };
         for victims in [&[one][..], &ALL_VOTERS] {
             let lost_percent = [10, 50, 100][run.rng.usize(..3)];
-            run.cut(victims, moment, lost_percent)?;
+            run.cut_power_at(victims, moment, lost_percent)?;
             assert_eq!(run.losses, [], "{victims:?} at {moment:?}");
         }
     }
     // By chance, the write caches may have been empty at every cut so far.
     for _ in 0..10 {
         if run.lost_sectors == 0 {
-            run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+            run.cut_power_at(&ALL_VOTERS, Moment::Append, 100)?;
         }
     }
     assert_eq!(run.finish()?, []);
@@ -193,11 +193,11 @@ fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
 fn disks_that_ignore_flushes_fail_each_check(setup: Setup) -> TestResult {
     let mut run = Run::start(setup)?;
     // After a first cut, every file that a voter needs for a restart is durable.
-    run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+    run.cut_power_at(&ALL_VOTERS, Moment::Append, 100)?;
     for id in ALL_VOTERS {
         run.quorum.disk(id).ignore_flushes();
     }
-    run.cut(&ALL_VOTERS, Moment::Append, 100)?;
+    run.cut_power_at(&ALL_VOTERS, Moment::Append, 100)?;
     let losses = run.finish()?;
     assert!(
         matches!(

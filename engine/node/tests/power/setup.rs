@@ -1,7 +1,7 @@
 //! The combinations of file system, I/O engine, event loops and flush method that the tests cover.
 
 use crate::common::{TestResult, fault_voters};
-use crate::harness::{IO_URING, Need, Trial, trial};
+use crate::harness::{HostRequirement, IO_URING, Trial, trial};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk, Voters};
 use std::fmt;
@@ -51,7 +51,7 @@ impl Setup {
 
     /// Creates a trial that runs `test` with this setup, and appends the setup to the trial's name.
     pub fn trial(self, module: &str, name: &str, test: fn(Self) -> TestResult) -> Trial {
-        let need: Need = match self.engine {
+        let need: HostRequirement = match self.engine {
             "uring" => || IO_URING().and(ModelDisk::check_machine()),
             _ => ModelDisk::check_machine,
         };

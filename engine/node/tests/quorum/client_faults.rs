@@ -62,15 +62,15 @@ struct Progress {
 }
 
 /// A batch that counts itself for as long as the client holds it.
-struct Counted(Bytes, Arc<Progress>);
+struct TrackedBatch(Bytes, Arc<Progress>);
 
-impl AsRef<[u8]> for Counted {
+impl AsRef<[u8]> for TrackedBatch {
     fn as_ref(&self) -> &[u8] {
         &self.0
     }
 }
 
-impl Drop for Counted {
+impl Drop for TrackedBatch {
     fn drop(&mut self) {
         self.1.held_bytes.fetch_sub(self.0.len(), SeqCst);
     }
@@ -80,7 +80,7 @@ impl Progress {
     fn count(self: &Arc<Self>, batch: Bytes) -> Bytes {
         let held = self.held_bytes.fetch_add(batch.len(), SeqCst);
         assert!(held < HELD_BYTES_MAX, "the client holds {held} bytes");
-        Bytes::from_owner(Counted(batch, Arc::clone(self)))
+        Bytes::from_owner(TrackedBatch(batch, Arc::clone(self)))
     }
 
     fn wait_for_writes(&self) {

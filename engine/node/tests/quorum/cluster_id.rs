@@ -9,7 +9,7 @@ use serde_json::Value;
 use std::fs;
 
 /// Waits until a node's `meta.properties` and status agree on a cluster id, and returns that id.
-fn adopted(voters: &Voters, id: i32) -> String {
+fn await_cluster_id(voters: &Voters, id: i32) -> String {
     wait_for("the node has a cluster id", || {
         let status = get(&voters.admin_address(id), "/api/status").ok()?;
         let status: Value = serde_json::from_str(&status.body).ok()?;
@@ -38,17 +38,17 @@ fn first_leader_makes_the_cluster_id_and_later_leaders_keep_it() -> TestResult {
         .format()?;
     voters.start(1)?;
     voters.start(2)?;
-    let id = adopted(&voters, 1);
-    assert_eq!((id.len(), adopted(&voters, 2)), (22, id.clone()));
+    let id = await_cluster_id(&voters, 1);
+    assert_eq!((id.len(), await_cluster_id(&voters, 2)), (22, id.clone()));
     let leader = voters.leader()?;
     voters.kill(leader.leader_id)?;
     voters.start(3)?;
-    assert_eq!(adopted(&voters, 3), id);
+    assert_eq!(await_cluster_id(&voters, 3), id);
     voters.restart(leader.leader_id)?;
     // A node that joins later reads the id from the voters record.
     run_until_success(&voters, &["quorum", "upgrade"]);
     voters.start(4)?;
-    assert_eq!(adopted(&voters, 4), id);
+    assert_eq!(await_cluster_id(&voters, 4), id);
     Ok(())
 }
 
@@ -61,6 +61,9 @@ fn voter_and_observer_without_a_cluster_id_take_that_of_the_others() -> TestResu
     format_again(&voters, 3)?;
     format_again(&voters, 4)?;
     voters.start_all()?;
-    assert_eq!([adopted(&voters, 3), adopted(&voters, 4)], [CLUSTER_ID; 2]);
+    assert_eq!(
+        [await_cluster_id(&voters, 3), await_cluster_id(&voters, 4)],
+        [CLUSTER_ID; 2]
+    );
     Ok(())
 }

@@ -88,7 +88,7 @@ fn log_start(voters: &Voters, id: i32) -> Option<i64> {
 }
 
 /// Returns the total size of a node's segments and snapshots.
-fn bytes_kept(voters: &Voters, id: i32) -> u64 {
+fn log_disk_bytes(voters: &Voters, id: i32) -> u64 {
     let files = fs::read_dir(voters.log_dir(id)).expect("a log").flatten();
     let holds = |name: &str| name.ends_with(".log") || name.ends_with(".checkpoint");
     let files = files.filter(|file| file.file_name().to_str().is_some_and(holds));
@@ -142,7 +142,7 @@ fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
         });
         // 15,000 records take 3.3 MB.
         wait_for("the disk to hold little more than the state", || {
-            (bytes_kept(&voters, id) < 8 * segment).then_some(())
+            (log_disk_bytes(&voters, id) < 8 * segment).then_some(())
         });
     }
     let (found, count) = state_read(&voters.bootstrap());

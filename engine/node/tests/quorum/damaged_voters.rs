@@ -10,13 +10,13 @@ use quorate_testbed::Voters;
 use std::fs;
 
 /// The byte that fills the 10,000-byte value of the record to be corrupted.
-const DAMAGED: u8 = 41;
+const VICTIM_BYTE: u8 = 41;
 
 /// Flips one bit in the middle of record 41.
 fn corrupt_record(voters: &Voters, id: i32) {
     let segment = voters.log_dir(id).join("00000000000000000000.log");
     let mut bytes = fs::read(&segment).expect("a segment");
-    let value = [DAMAGED; 10_000];
+    let value = [VICTIM_BYTE; 10_000];
     let at = bytes.windows(value.len()).position(|bytes| bytes == value);
     bytes[at.expect("the record") + 5_000] ^= 1;
     fs::write(&segment, bytes).expect("a damaged segment");
@@ -36,7 +36,7 @@ fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> Test
         offset
     });
     let offsets: Vec<i64> = offsets.collect();
-    let offset = offsets[usize::from(DAMAGED) - 1];
+    let offset = offsets[usize::from(VICTIM_BYTE) - 1];
     for id in 1..=3 {
         voters.wait_until_caught_up(id)?;
     }
@@ -115,7 +115,7 @@ fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> Te
     let append = |voters: &Voters, number: u8| {
         assert_eq!(produce_at_leader(voters, &batch(&[number; 10_000])).0, 0);
     };
-    append(&voters, DAMAGED);
+    append(&voters, VICTIM_BYTE);
     voters.wait_until_caught_up(2)?;
     voters.stop(2)?;
     (1..=3).for_each(|number| append(&voters, number));

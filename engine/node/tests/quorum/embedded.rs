@@ -5,7 +5,7 @@
 #[path = "../../../embed/tests/embedded/quorum.rs"]
 mod quorum;
 
-use crate::common::{Finished, WAIT_LIMIT, get, quorate, read_all, s, scrape, wait_for};
+use crate::common::{CommandResult, WAIT_LIMIT, get, quorate, read_all, s, scrape, wait_for};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_engine::{Config, Node};
 use quorate_security::ClientSecurity;
@@ -13,7 +13,7 @@ use quorate_wire::fetch_state::{FetchStateRequest, FetchStateResponse};
 use quorum::{Quorum, add, commit, count, counter, fill, read};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-fn run(line: &str, input: &str) -> Finished {
+fn run(line: &str, input: &str) -> CommandResult {
     quorate(&line.split('|').collect::<Vec<_>>(), input, WAIT_LIMIT)
 }
 

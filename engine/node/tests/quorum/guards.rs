@@ -3,8 +3,9 @@
 #![allow(clippy::disallowed_methods)] // times of the harness
 
 use crate::common::{
-    FailureDetection, PASSWORD, QUORATE, Secured, TestResult, WAIT_LIMIT, Way, assert_refused,
-    call, fixed_voter, fixed_voters, get, quorate, run, s, scrape, scratch_dir, voters, wait_for,
+    AuthMethod, FailureDetection, PASSWORD, QUORATE, Secured, TestResult, WAIT_LIMIT,
+    assert_refused, call, fixed_voter, fixed_voters, get, quorate, run, s, scrape, scratch_dir,
+    voters, wait_for,
 };
 use quorate_client::access::check_node;
 use quorate_client::blocking_client::BlockingClient;
@@ -20,7 +21,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
 
-const PLAIN: Way = Way::Login("PLAIN");
+const PLAIN: AuthMethod = AuthMethod::Login("PLAIN");
 
 fn connect(secured: &Secured, id: i32, security: &ClientSecurity) -> io::Result<BlockingClient> {
     let address = secured.voters.listener(id, PLAIN.listener());
@@ -446,7 +447,7 @@ fn list_shows_the_rules_of_the_leader() -> TestResult {
 #[test]
 fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
     let secured = Secured::start(1)?;
-    let settings = secured.settings_file(Way::Certificate)?;
+    let settings = secured.settings_file(AuthMethod::Certificate)?;
     set_rules(&secured, 1, "allow ALTER cluster * alice\n")?;
     let add = |topic| {
         let mut add = Command::new(QUORATE);

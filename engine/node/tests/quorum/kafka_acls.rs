@@ -1,8 +1,8 @@
 //! Tests that responses under ACL rules have the form that Kafka's tools expect.
 
 use crate::common::{TestResult, call, commit_offset, committed_offset, voters};
-use crate::quorum::logged_access::{create, log_in, rules, switched};
-use crate::quorum::restoring::ask;
+use crate::quorum::logged_access::{create, log_in, quorum_with_access_in_log, rules};
+use crate::quorum::restoring::run_client;
 use quorate_client::access::exactly;
 use quorate_raft::ErrorCode;
 use quorate_wire::delete_acls::{DeleteAclsRequest, DeleteAclsResponse};
@@ -10,7 +10,7 @@ use quorate_wire::delete_groups::{DeleteGroupsRequest, DeleteGroupsResponse};
 
 #[test]
 fn a_denied_group_does_not_fail_the_other_groups_of_a_request() -> TestResult {
-    let secured = switched(voters(1))?;
+    let secured = quorum_with_access_in_log(voters(1))?;
     let mut rule = rules("deny DELETE topic:theirs * alice");
     rule[0].resource_type = 3;
     assert_eq!(create(&secured, rule)?, [ErrorCode::NONE]);
@@ -47,11 +47,11 @@ fn a_denied_group_does_not_fail_the_other_groups_of_a_request() -> TestResult {
 
 #[test]
 fn an_ipv6_host_comes_back_as_java_spells_it() -> TestResult {
-    let secured = switched(voters(1))?;
+    let secured = quorum_with_access_in_log(voters(1))?;
     let mut rule = rules("allow READ topic ::1 bob");
     rule[0].host = "0:0:0:0:0:0:0:1".to_owned();
     assert_eq!(create(&secured, rule.clone())?, [ErrorCode::NONE]);
-    assert!(ask(&secured.voters, &["acl", "list"]).contains("topic ::1 User:bob"));
+    assert!(run_client(&secured.voters, &["acl", "list"]).contains("topic ::1 User:bob"));
     let request = DeleteAclsRequest {
         filters: vec![exactly(&rule[0])],
         ..Default::default()

@@ -5,8 +5,8 @@ use crate::common::keys::{
     with_conditions,
 };
 use crate::common::{
-    FailureDetection, Secured, TestResult, WAIT_LIMIT, Way as Login, assert_refused, fixed_voter,
-    fixed_voters, quorate, read_all, run, s, scratch_dir, voter, voters, wait_for,
+    AuthMethod as Login, FailureDetection, Secured, TestResult, WAIT_LIMIT, assert_refused,
+    fixed_voter, fixed_voters, quorate, read_all, run, s, scratch_dir, voter, voters, wait_for,
 };
 use crate::quorum::restoring::{SMALL, compact_past, log_start, restore, save, set_compact};
 use crate::quorum::transfer::ensure_leader;

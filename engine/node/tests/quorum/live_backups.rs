@@ -67,8 +67,18 @@ fn only_a_recovery_opens_a_live_copy_and_nothing_opens_other_damage() -> TestRes
         with_file(&rolled, SEGMENT, &overtaken),
     ] {
         write_files(&log, &damaged)?;
-        assert!(!nodes.refused(1, &[]).stderr.contains("file backup"));
-        assert!(!nodes.ask(&["recover", "--dir", &dir]).status.success());
+        assert!(
+            !nodes
+                .expect_refused_start(1, &[])
+                .stderr
+                .contains("file backup")
+        );
+        assert!(
+            !nodes
+                .run_client(&["recover", "--dir", &dir])
+                .status
+                .success()
+        );
     }
     for copy in [
         with_file(&late, SEGMENT, &overtaken),
@@ -80,9 +90,12 @@ fn only_a_recovery_opens_a_live_copy_and_nothing_opens_other_damage() -> TestRes
         mixed(&rolled, "leader-epoch-checkpoint", &late),
     ] {
         write_files(&log, &copy)?;
-        assert_refused(&nodes.refused(1, &[]), &["file backup", "quorate recover"]);
+        assert_refused(
+            &nodes.expect_refused_start(1, &[]),
+            &["file backup", "quorate recover"],
+        );
         let plan = nodes
-            .ask(&["recover", "--dir", &dir, "--plan"])
+            .run_client(&["recover", "--dir", &dir, "--plan"])
             .expect_success();
         assert!(
             plan.contains("are kept") && plan.contains("may be missing"),
@@ -91,7 +104,7 @@ fn only_a_recovery_opens_a_live_copy_and_nothing_opens_other_damage() -> TestRes
         assert!(read_files(&log)? == copy, "the files have changed");
         for _ in 0..2 {
             nodes
-                .ask(&["recover", "--dir", &dir, "--offset-gap=1000"])
+                .run_client(&["recover", "--dir", &dir, "--offset-gap=1000"])
                 .expect_success();
         }
         nodes.start(1);

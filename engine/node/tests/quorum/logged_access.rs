@@ -3,13 +3,13 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    FailureDetection, Finished, PASSWORD, QUORATE, Secured, Started, TOPIC, TestResult, USER,
-    WAIT_LIMIT, Way, assert_refused, call, fault_voters, get, quorate, read_all, run, s,
-    scratch_dir, voters, wait_for,
+    AuthMethod, CommandResult, FailureDetection, PASSWORD, QUORATE, Secured, Started, TOPIC,
+    TestResult, USER, WAIT_LIMIT, assert_refused, call, fault_voters, get, quorate, read_all, run,
+    s, scratch_dir, voters, wait_for,
 };
 use crate::quorum::histories::format_anew;
 use crate::quorum::older_releases::{THIRD, release, switch, voters_running};
-use crate::quorum::restoring::{SMALL, ask, compact_past, restore, save, upgrade};
+use crate::quorum::restoring::{SMALL, compact_past, restore, run_client, save, upgrade};
 use quorate_client::access::{exactly, list_rules, list_users};
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::{ErrorCode, Offset};
@@ -29,11 +29,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 use std::{fs, io, thread};
 
-const SCRAM: Way = Way::Login("SCRAM-SHA-256");
+const SCRAM: AuthMethod = AuthMethod::Login("SCRAM-SHA-256");
 const ANY_OPERATION: i8 = 1;
 
 /// Starts a secured quorum, and moves its users and rules into the log.
-pub fn switched(voters: VotersBuilder) -> TestResult<Secured> {
+pub fn quorum_with_access_in_log(voters: VotersBuilder) -> TestResult<Secured> {
     let secured = Secured::of(voters)?;
     secured.switch();
     Ok(secured)
@@ -65,7 +65,7 @@ fn is_login_refused(secured: &Secured, id: i32) -> bool {
     log_in(secured, id).is_err_and(|error| error.to_string().contains("refuses the login"))
 }
 
-fn command(secured: &Secured, words: &[&str], input: &str) -> Finished {
+fn command(secured: &Secured, words: &[&str], input: &str) -> CommandResult {
     run(secured.voters.client(words), input, WAIT_LIMIT)
 }
 
@@ -86,7 +86,7 @@ pub fn rules(text: &str) -> Vec<AclCreation> {
 
 #[test]
 fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult {
-    let mut secured = Secured::switched(3)?;
+    let mut secured = Secured::with_access_in_log(3)?;
     secured.voters.stop(3)?;
     let mut open = [log_in(&secured, 1)?, log_in(&secured, 2)?];
     // A password change keeps connections open, but removing and recreating the user closes them.
@@ -168,7 +168,7 @@ fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
 
 #[test]
 fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestResult {
-    let secured = Secured::switched(3)?;
+    let secured = Secured::with_access_in_log(3)?;
     let epoch = secured.voters.leader()?.leader_epoch;
     let port = secured.voters.port(secured.voters.leader()?.leader_id);
     let ports = Vec::from_iter(secured.voters.ids().map(|id| secured.voters.port(id)));
@@ -204,7 +204,7 @@ fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestRe
 
 #[test]
 fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
-    let mut secured = switched(fault_voters(3))?;
+    let mut secured = quorum_with_access_in_log(fault_voters(3))?;
     let old = secured.voters.leader()?.leader_id;
     let others = secured.voters.others(old);
     let mut open = [log_in(&secured, others[0])?, log_in(&secured, others[1])?];
@@ -225,7 +225,8 @@ fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
 
 #[test]
 fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResult {
-    let mut secured = switched(voters(1).setting("allow.everyone.if.no.acl.found=false"))?;
+    let mut secured =
+        quorum_with_access_in_log(voters(1).setting("allow.everyone.if.no.acl.found=false"))?;
     command(&secured, &["acl", "add", "allow READ topic * hidden"], "").expect_success();
     secured.voters.append("record\n")?;
     let has_secret = |bytes: &[u8]| {
@@ -277,7 +278,7 @@ fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResu
     (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
     let said = restore(&mut secured.voters, &partial)?;
     assert!(said.contains("without its users and rules"), "{said}");
-    let tail = secured.client(Way::Certificate, &["tail"])?;
+    let tail = secured.client(AuthMethod::Certificate, &["tail"])?;
     assert_refused(&run(tail, "", WAIT_LIMIT), &["AUTHORIZATION_FAILED"]);
     Ok(())
 }
@@ -359,7 +360,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     assert_refused(&try_switch(), &["nothing was imported", "Node 2"]);
 
     // This filter also matches the rule that the nodes need.
-    let listed = ask(&secured.voters, &["acl", "list"]);
+    let listed = run_client(&secured.voters, &["acl", "list"]);
     let mut filter = exactly(&rules(right)[0]);
     filter.operation = ANY_OPERATION;
     let request = DeleteAclsRequest {
@@ -371,7 +372,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
     assert_eq!(result.error_code, ErrorCode::INVALID_REQUEST);
     let said = result.error_message.as_deref().unwrap_or_default();
     assert!(said.contains("this filter has removed nothing"), "{said}");
-    assert_eq!(ask(&secured.voters, &["acl", "list"]), listed);
+    assert_eq!(run_client(&secured.voters, &["acl", "list"]), listed);
 
     // The node's permission is in the log, so the node starts without its ACL file.
     secured.voters.stop(2)?;
@@ -383,7 +384,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
 
 #[test]
 fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
-    let secured = switched(voters(1))?;
+    let secured = quorum_with_access_in_log(voters(1))?;
     let mut client = log_in(&secured, 1)?;
     let mut is_denied = |group: &str| {
         let request = HeartbeatRequest {
@@ -398,7 +399,7 @@ fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
     rule[0].resource_type = 3;
     assert_eq!(create(&secured, rule.clone())?, [ErrorCode::NONE]);
     assert!(is_denied("other") && !is_denied("app-1"));
-    let listed = ask(&secured.voters, &["acl", "list"]);
+    let listed = run_client(&secured.voters, &["acl", "list"]);
     assert!(
         listed.contains("allow READ group:app-* * User:alice"),
         "{listed}"
@@ -456,7 +457,7 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
     assert_refused(&command(&secured, &add, ""), &["200000 ACLs"]);
 
     upgrade(&secured.voters);
-    ask(
+    run_client(
         &secured.voters,
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
     );
@@ -471,12 +472,14 @@ fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
     };
     assert_eq!(listed.results.len(), 20_000);
     assert_eq!(
-        ask(&secured.voters, &["acl", "list"]).lines().count(),
+        run_client(&secured.voters, &["acl", "list"])
+            .lines()
+            .count(),
         200_000
     );
     let nodes = (1..=3).map(|id| secured.voters.process(id).expect("it runs"));
     assert!(nodes.map(ticks_of_lists).sum::<u64>() > 0, "a loop lists");
-    let saved = ask(
+    let saved = run_client(
         &secured.voters,
         &["snapshot", "save", &secured.file("all").to_string_lossy()],
     );

@@ -61,7 +61,7 @@ fn are_voters(voters: &Voters, wanted: [i32; 3]) -> bool {
     found == wanted && leader.targets.is_empty()
 }
 
-fn ask(voters: &Voters, arguments: &[&str]) -> TestResult {
+fn run_client(voters: &Voters, arguments: &[&str]) -> TestResult {
     wait_for(&format!("{arguments:?}"), || {
         let asked = run(voters.client(arguments), "", WAIT_LIMIT);
         // The command can fail during a leader change.
@@ -102,7 +102,7 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
                 .success()
             {
                 voters.start(killed)?;
-                ask(&voters, &arguments)?;
+                run_client(&voters, &arguments)?;
                 voters.kill(killed)?;
             }
             deadline = Instant::now() + WAIT_LIMIT;

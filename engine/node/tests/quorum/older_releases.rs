@@ -3,13 +3,13 @@
 
 use crate::common::keys::{set_policy, with_conditions};
 use crate::common::{
-    Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, Way,
+    AuthMethod, Background, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT,
     assert_refused, cluster, fixed_voters, quorate, read_all, run, s, scratch_dir, wait_for,
 };
 use crate::quorum::embedded_counter::count;
 use crate::quorum::group_members::Member;
 use crate::quorum::histories::{format_anew, stored_history, unformatted};
-use crate::quorum::restoring::{SMALL, ask, compact_past, put};
+use crate::quorum::restoring::{SMALL, compact_past, put, run_client};
 use crate::quorum::transfer::ensure_leader;
 use quorate_raft::ErrorCode;
 use quorate_testbed::{Voters, VotersBuilder};
@@ -116,7 +116,7 @@ pub fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
             load.wait_for_acks(50);
             switch(&mut secured.voters, id, program)?;
         }
-        let as_user = |words| secured.client(Way::Login("SCRAM-SHA-256"), words);
+        let as_user = |words| secured.client(AuthMethod::Login("SCRAM-SHA-256"), words);
         run(as_user(&["quorum", "describe"])?, "", WAIT_LIMIT).expect_success();
         assert_refused(
             &run(as_user(&["quorum", "upgrade"])?, "", WAIT_LIMIT),
@@ -343,7 +343,7 @@ fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
     let (mut voters, dir) = (older_quorum()?, scratch_dir());
     let backup = dir.path().join("backup").display().to_string();
     voters.append("kept\n")?;
-    ask(&voters, &["snapshot", "save", &backup]);
+    run_client(&voters, &["snapshot", "save", &backup]);
     voters.append(&"kept\n".repeat(59))?;
     reformat_first_voter(&mut voters, &["--from", &backup])?;
     assert_kept(&mut voters, 60)
@@ -352,7 +352,7 @@ fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
 #[test]
 fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
     let mut voters = older_quorum()?;
-    ask(
+    run_client(
         &voters,
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
     );
@@ -451,7 +451,7 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
     save.arg(voters.bootstrap());
     run(save, "", WAIT_LIMIT).expect_success();
     reformat_first_voter(&mut voters, &["--from", &backup])?;
-    assert!(ask(&voters, &["tail"]).contains("kept"));
+    assert!(run_client(&voters, &["tail"]).contains("kept"));
     Ok(())
 }
 
@@ -461,7 +461,7 @@ fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     switch(&mut voters, 2, &old)?;
     ensure_leader(&voters, 2);
-    ask(&voters, &["put", "key", "old"]);
+    run_client(&voters, &["put", "key", "old"]);
     let put = |voters: &Voters| {
         run(
             voters.client(&["put", "key", "new", "--if-absent"]),
@@ -481,7 +481,7 @@ fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
     (1..=2).try_for_each(|id| switch(&mut voters, id, new))?;
     set_policy(&voters, &["conditions=on"]).expect_success();
     assert_eq!(put(&voters).status.code(), Some(4));
-    assert_eq!(ask(&voters, &["get", "key"]), "old");
+    assert_eq!(run_client(&voters, &["get", "key"]), "old");
 
     let dir = scratch_dir();
     let backup = dir.path().join("backup");

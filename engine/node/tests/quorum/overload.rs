@@ -20,7 +20,7 @@ const THREADS: usize = 16;
 
 /// The number of requests in flight on each connection. Their values are small, because the test
 /// would otherwise write gigabytes.
-const PIPELINED: usize = 8;
+const REQUESTS_IN_FLIGHT: usize = 8;
 const VALUE_BYTES: usize = 256;
 
 /// The limit for a node's resident memory. It covers requests (64 MiB, plus 64 KiB per connection),
@@ -51,7 +51,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
         .collect::<io::Result<Vec<_>>>()?;
     for client in &mut clients {
         client.wait_for_responses(WAIT_LIMIT)?;
-        for _ in 0..PIPELINED {
+        for _ in 0..REQUESTS_IN_FLIGHT {
             client.send_produce(&batch)?;
         }
     }
@@ -62,7 +62,7 @@ fn drive(address: &str, tally: &Tally, stop: &AtomicBool) -> io::Result<()> {
         }
     }
     for client in &mut clients {
-        for _ in 0..PIPELINED {
+        for _ in 0..REQUESTS_IN_FLIGHT {
             receive(client, tally)?;
         }
     }

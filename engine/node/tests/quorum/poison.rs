@@ -25,7 +25,7 @@ fn good() -> Vec<u8> {
 }
 
 /// Overwrites a valid batch with `bytes` at position `at`, and recomputes its CRC.
-fn changed(at: usize, bytes: &[u8]) -> Vec<u8> {
+fn patched_batch(at: usize, bytes: &[u8]) -> Vec<u8> {
     let mut batch = good();
     batch[at..at + bytes.len()].copy_from_slice(bytes);
     sign(&mut batch);
@@ -90,30 +90,42 @@ fn poison() -> Vec<(&'static str, Vec<u8>, i16)> {
         ("two batches", [good(), good()].concat(), invalid),
         (
             "a control batch",
-            changed(ATTRIBUTES_AT, &[0, 0x20]),
+            patched_batch(ATTRIBUTES_AT, &[0, 0x20]),
             invalid,
         ),
-        ("a transaction", changed(ATTRIBUTES_AT, &[0, 0x10]), invalid),
-        ("a base offset", changed(0, &7_i64.to_be_bytes()), invalid),
+        (
+            "a transaction",
+            patched_batch(ATTRIBUTES_AT, &[0, 0x10]),
+            invalid,
+        ),
+        (
+            "a base offset",
+            patched_batch(0, &7_i64.to_be_bytes()),
+            invalid,
+        ),
         (
             "an offset delta too many",
-            changed(23, &1_i32.to_be_bytes()),
+            patched_batch(23, &1_i32.to_be_bytes()),
             invalid,
         ),
         (
             "a record too many",
-            changed(57, &2_i32.to_be_bytes()),
+            patched_batch(57, &2_i32.to_be_bytes()),
             invalid,
         ),
-        ("no record", changed(57, &0_i32.to_be_bytes()), invalid),
+        (
+            "no record",
+            patched_batch(57, &0_i32.to_be_bytes()),
+            invalid,
+        ),
         (
             "2^31 - 1 records",
-            changed(57, &i32::MAX.to_be_bytes()),
+            patched_batch(57, &i32::MAX.to_be_bytes()),
             invalid,
         ),
         (
             "no sequence number",
-            changed(43, &7_i64.to_be_bytes()),
+            patched_batch(43, &7_i64.to_be_bytes()),
             invalid,
         ),
         ("a record that is too long", with(&long), invalid),
@@ -124,12 +136,12 @@ fn poison() -> Vec<(&'static str, Vec<u8>, i16)> {
         ),
         (
             "codec 5",
-            changed(ATTRIBUTES_AT, &[0, 5]),
+            patched_batch(ATTRIBUTES_AT, &[0, 5]),
             UNSUPPORTED_COMPRESSION_TYPE,
         ),
         (
             "zstd before its time",
-            changed(ATTRIBUTES_AT, &[0, 4]),
+            patched_batch(ATTRIBUTES_AT, &[0, 4]),
             UNSUPPORTED_COMPRESSION_TYPE,
         ),
         (

@@ -2,7 +2,7 @@
 //! control never costs a majority its election.
 
 use crate::common::{
-    Finished, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s, scratch_dir,
+    CommandResult, Started, TestResult, WAIT_LIMIT, assert_refused, get, quorate, s, scratch_dir,
 };
 use quorate_client::ClientBuilder;
 use std::fs;
@@ -13,12 +13,12 @@ const AUTHORIZER: &str =
 const OVERRIDE: &str = "quorate.security.downgrade=true";
 
 /// Nodes of `quorate start` with an authorizer. The harness is the anonymous super user.
-struct Guarded {
+struct AuthorizedNodes {
     nodes: Started,
     files: TempDir,
 }
 
-impl Guarded {
+impl AuthorizedNodes {
     /// Starts a quorum in which each node has its own certificate. Only the first voters are super
     /// users.
     fn start(voters: u16) -> TestResult<Self> {
@@ -90,8 +90,9 @@ impl Guarded {
     fn expect_wait(&self, target: &str, stopped: u16, voters: &str) {
         let remedy = format!("refuse it in an election: {stopped}. Start them");
         self.nodes.wait_for("the remedy", || {
-            let Finished { stdout, .. } =
-                self.nodes.ask(&["quorum", "reassign", "--voters", target]);
+            let CommandResult { stdout, .. } = self
+                .nodes
+                .run_client(&["quorum", "reassign", "--voters", target]);
             (stdout.contains(&remedy) && stdout.starts_with(&format!("voters {voters} ")))
                 .then_some(())
         });
@@ -100,7 +101,7 @@ impl Guarded {
 
 #[test]
 fn a_node_becomes_a_voter_only_after_the_voters_that_stay_have_its_right() -> TestResult {
-    let mut quorum = Guarded::start(3)?;
+    let mut quorum = AuthorizedNodes::start(3)?;
     quorum.nodes.stop(3);
     quorum.add_node(4)?;
     quorum.expect_wait("1,3,4", 3, "1,2,3");
@@ -121,7 +122,7 @@ fn a_node_becomes_a_voter_only_after_the_voters_that_stay_have_its_right() -> Te
 
 #[test]
 fn a_new_super_user_waits_for_a_voter_that_was_down_while_the_setting_changed() -> TestResult {
-    let mut quorum = Guarded::start(3)?;
+    let mut quorum = AuthorizedNodes::start(3)?;
     (1..=3).for_each(|id| quorum.nodes.kill(id));
     for id in [1, 2, 4] {
         let settings = fs::read_to_string(quorum.config(id))?;
@@ -139,14 +140,16 @@ fn a_new_super_user_waits_for_a_voter_that_was_down_while_the_setting_changed() 
 
 #[test]
 fn one_of_two_dead_voters_is_replaced_in_a_quorum_of_five() -> TestResult {
-    let mut quorum = Guarded::start(5)?;
+    let mut quorum = AuthorizedNodes::start(5)?;
     quorum.nodes.kill(4);
     quorum.nodes.kill(5);
     quorum.add_node(6)?;
     quorum
         .nodes
         .wait_for("the refusal of a single addition", || {
-            let added = quorum.nodes.ask(&["quorum", "add-voter", "--id", "6"]);
+            let added = quorum
+                .nodes
+                .run_client(&["quorum", "add-voter", "--id", "6"]);
             assert!(!added.status.success(), "{added:?}");
             added.stderr.contains("would refuse it").then_some(())
         });
@@ -163,25 +166,28 @@ fn one_of_two_dead_voters_is_replaced_in_a_quorum_of_five() -> TestResult {
 
 #[test]
 fn the_directory_and_the_log_each_keep_a_node_without_its_settings_from_starting() -> TestResult {
-    let Guarded {
+    let AuthorizedNodes {
         mut nodes,
         files: _files,
-    } = Guarded::start(1)?;
+    } = AuthorizedNodes::start(1)?;
     nodes.until_done(&["acl", "add", "allow READ topic * User:alice"]);
     nodes.put("color", "blue");
     nodes.kill(1);
     let record = nodes.dir(1).join("quorate-enforced");
-    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs", OVERRIDE]);
+    assert_refused(
+        &nodes.expect_refused_start(1, &[]),
+        &["has enforced ACLs", OVERRIDE],
+    );
     fs::write(&record, "")?;
-    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["has enforced ACLs"]);
     fs::remove_file(&record)?;
-    assert_refused(&nodes.refused(1, &[]), &["has enforced ACLs"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["has enforced ACLs"]);
     fs::remove_file(nodes.dir(1).join("__cluster_metadata-0/quorate-enforced"))?;
-    assert_refused(&nodes.refused(1, &[]), &["the log has ACLs"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["the log has ACLs"]);
     nodes.start_with(1, &["--set", OVERRIDE]);
     assert_eq!(nodes.get("color").trim(), "blue");
     nodes.stop(1);
-    assert_refused(&nodes.refused(1, &[]), &["the log has ACLs"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["the log has ACLs"]);
     Ok(())
 }
 
@@ -199,13 +205,13 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
     let logins = "listener.security.protocol.map=CLIENT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT";
     nodes.start_new(1, &["--set", logins]);
     nodes.wait_for_log(1, "ACLs in the log are in effect");
-    let joined = nodes.refused(
+    let joined = nodes.expect_refused_start(
         2,
         &["--join", &nodes.peer(1), "--listen-peers", &nodes.peer(2)],
     );
     assert_refused(&joined, &["would be unprotected"]);
     nodes.kill(1);
-    assert_refused(&nodes.refused(1, &[]), &["has enforced users"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["has enforced users"]);
     // An authorizer does not make up for the logins, because it may trust anonymous clients.
     let trusting = [
         "--set",
@@ -213,13 +219,16 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
         "--set",
         "super.users=User:ANONYMOUS",
     ];
-    assert_refused(&nodes.refused(1, &trusting), &["has enforced users"]);
+    assert_refused(
+        &nodes.expect_refused_start(1, &trusting),
+        &["has enforced users"],
+    );
     Ok(())
 }
 
 #[test]
 fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
-    let mut quorum = Guarded::start(1)?;
+    let mut quorum = AuthorizedNodes::start(1)?;
     quorum.nodes.put("color", "blue");
     let backup = quorum.files.path().join("backup").display().to_string();
     quorum.nodes.until_done(&["snapshot", "save", &backup]);
@@ -245,19 +254,22 @@ fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
 
     quorate(&format, "", WAIT_LIMIT).expect_success();
     assert_refused(
-        &quorum.nodes.refused(1, &[]),
+        &quorum.nodes.expect_refused_start(1, &[]),
         &["the restored backup had ACLs"],
     );
     quorum.restart(1);
     assert_eq!(quorum.nodes.get("color").trim(), "blue");
     quorum.nodes.kill(1);
-    assert_refused(&quorum.nodes.refused(1, &[]), &["has enforced ACLs"]);
+    assert_refused(
+        &quorum.nodes.expect_refused_start(1, &[]),
+        &["has enforced ACLs"],
+    );
     Ok(())
 }
 
 #[test]
 fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
-    let mut quorum = Guarded::start(3)?;
+    let mut quorum = AuthorizedNodes::start(3)?;
     quorum.nodes.kill(3);
     fs::remove_dir_all(quorum.nodes.dir(3))?;
     fs::create_dir(quorum.nodes.dir(3))?;
@@ -306,7 +318,7 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
     let (mut nodes, _files, config) = with_certificates()?;
     nodes.kill(1);
     assert_refused(
-        &nodes.refused(1, &[]),
+        &nodes.expect_refused_start(1, &[]),
         &["has enforced client certificates"],
     );
     let any_peer = "listener.name.controller.ssl.client.auth=none";
@@ -325,7 +337,7 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
         let mut flags = vec!["--config", &config];
         flags.extend(settings.iter().flat_map(|setting| ["--set", setting]));
         assert_refused(
-            &nodes.refused(1, &flags),
+            &nodes.expect_refused_start(1, &flags),
             &["has enforced authentication of nodes"],
         );
     }
@@ -333,7 +345,7 @@ fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> Te
     // The copy in the log's folder replaces a damaged record, so no authorizer is demanded.
     fs::write(nodes.dir(1).join("quorate-enforced"), "")?;
     assert_refused(
-        &nodes.refused(1, &[]),
+        &nodes.expect_refused_start(1, &[]),
         &["has enforced client certificates"],
     );
     for flags in [&["--set", OVERRIDE][..], &[]] {
@@ -364,7 +376,7 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
     ];
     quorate(&format, "", WAIT_LIMIT).expect_success();
     assert_refused(
-        &nodes.refused(1, &[]),
+        &nodes.expect_refused_start(1, &[]),
         &["the restored backup had client certificates"],
     );
     nodes.start_with(1, &["--config", &secured]);
@@ -389,8 +401,11 @@ fn a_new_node_that_admits_anyone_stops_and_remembers_the_certificates_of_its_quo
             "--listen-peers",
             &own,
         ];
-        assert_refused(&nodes.refused(id, &flags), &["node 1 requires", OVERRIDE]);
-        assert_refused(&nodes.refused(id, &flags), &["has enforced"]);
+        assert_refused(
+            &nodes.expect_refused_start(id, &flags),
+            &["node 1 requires", OVERRIDE],
+        );
+        assert_refused(&nodes.expect_refused_start(id, &flags), &["has enforced"]);
     }
     Ok(())
 }
@@ -423,7 +438,7 @@ fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer(
         &own,
     ];
     assert_refused(
-        &nodes.refused(2, &flags),
+        &nodes.expect_refused_start(2, &flags),
         &["node 1 requires authentication of nodes"],
     );
     Ok(())
@@ -472,7 +487,7 @@ fn a_node_without_tls_names_the_peer_that_it_cannot_understand() -> TestResult {
 
 #[test]
 fn voters_that_refuse_each_other_say_so_in_their_probes_and_to_ordinary_users() -> TestResult {
-    let mut quorum = Guarded::start(2)?;
+    let mut quorum = AuthorizedNodes::start(2)?;
     quorum.nodes.kill(1);
     quorum.nodes.kill(2);
     for id in [1, 2] {

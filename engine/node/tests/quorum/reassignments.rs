@@ -1,7 +1,8 @@
 //! Tests voter changes that directly follow a failure, and the exit codes that scripts rely on.
 
 use crate::common::{
-    FailureDetection, Finished, TestResult, WAIT_LIMIT, fixed_voters, run, scrape, voters, wait_for,
+    CommandResult, FailureDetection, TestResult, WAIT_LIMIT, fixed_voters, run, scrape, voters,
+    wait_for,
 };
 use quorate_client as client;
 use quorate_client::Client;
@@ -19,7 +20,7 @@ fn caught_up(voters: VotersBuilder) -> TestResult<Voters> {
     Ok(voters)
 }
 
-fn quorum(voters: &Voters, arguments: &str) -> Finished {
+fn quorum(voters: &Voters, arguments: &str) -> CommandResult {
     let arguments: Vec<&str> = ["quorum"].into_iter().chain(arguments.split(' ')).collect();
     run(voters.client(&arguments), "", WAIT_LIMIT)
 }

@@ -2,12 +2,12 @@
 //! log only if those directories prove it.
 
 use crate::common::{
-    FailureDetection, Finished, QUORATE, TestResult, WAIT_LIMIT, assert_refused, commit_offset,
-    committed_offset, contents, fixed_voter, fixed_voters, format, numbered_batch, quorate,
-    read_all, run, server, voter, voters, wait_for,
+    CommandResult, FailureDetection, QUORATE, TestResult, WAIT_LIMIT, assert_refused,
+    commit_offset, committed_offset, contents, fixed_voter, fixed_voters, format, numbered_batch,
+    quorate, read_all, run, server, voter, voters, wait_for,
 };
 use crate::quorum::restoring::{
-    GAP, ask, assert_all_read, compact_past, leader_client, lines, put, set_compact, upgrade,
+    GAP, assert_all_read, compact_past, leader_client, lines, put, run_client, set_compact, upgrade,
 };
 use crate::quorum::transfer::ensure_leader;
 use quorate_format::{LogIdentity, encode_log_identity};
@@ -19,7 +19,7 @@ use std::process::Command;
 use std::{fs, io};
 
 const PROVEN: &str = "no committed record is missing";
-const DOUBTED: &str = "committed records may be missing";
+const LOSS_WARNING: &str = "committed records may be missing";
 
 fn arguments(voters: &Voters, ids: &[i32], more: &[&str]) -> Vec<String> {
     let dir = |id: &i32| {
@@ -34,18 +34,18 @@ fn arguments(voters: &Voters, ids: &[i32], more: &[&str]) -> Vec<String> {
     all
 }
 
-fn recover(voters: &Voters, ids: &[i32], more: &[&str]) -> Finished {
+fn recover(voters: &Voters, ids: &[i32], more: &[&str]) -> CommandResult {
     quorate(&arguments(voters, ids, more), "", WAIT_LIMIT)
 }
 
 fn assert_plan(voters: &Voters, ids: &[i32], words: &[&str]) {
     let plan = recover(voters, ids, &["--plan"]).expect_success();
     assert!(words.iter().all(|word| plan.contains(word)), "{plan}");
-    assert_ne!(plan.contains(PROVEN), plan.contains(DOUBTED), "{plan}");
+    assert_ne!(plan.contains(PROVEN), plan.contains(LOSS_WARNING), "{plan}");
 }
 
 /// Runs `quorate recover` in a pseudo-terminal, with `typed` as the user's input.
-fn recover_at_terminal(voters: &Voters, ids: &[i32], typed: &str) -> Finished {
+fn recover_at_terminal(voters: &Voters, ids: &[i32], typed: &str) -> CommandResult {
     let line = format!("{QUORATE} {}", arguments(voters, ids, &[]).join(" "));
     let mut command = Command::new("script");
     command.args(["-qec", &line, "/dev/null"]);
@@ -89,7 +89,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
     assert_plan(
         &voters,
         &[2],
-        &[DOUBTED, "voters 1, 3", "nothing was changed"],
+        &[LOSS_WARNING, "voters 1, 3", "nothing was changed"],
     );
     let declined = recover_at_terminal(&voters, &[2], "n\n");
     assert_eq!(declined.status.code(), Some(1), "{declined:?}");
@@ -110,7 +110,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
     voters.start(2)?;
     voters.leader()?;
     voters.stop(2)?;
-    assert_plan(&voters, &[2], &[DOUBTED]);
+    assert_plan(&voters, &[2], &[LOSS_WARNING]);
 
     let second = recover(&voters, &[2, 3], &[]).expect_success();
     for words in [PROVEN, "node 3 is the only voter now", "never start"] {
@@ -148,14 +148,14 @@ fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
 #[test]
 fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
-    ask(&voters, &["quorum", "policy", "--set", "conditions=off"]);
+    run_client(&voters, &["quorum", "policy", "--set", "conditions=off"]);
     for policy in ["delete", "keep"] {
         let setting = format!("cleanup.policy={policy}");
-        ask(&voters, &["quorum", "policy", "--set", &setting]);
+        run_client(&voters, &["quorum", "policy", "--set", &setting]);
         voters.stop(1)?;
         recover(&voters, &[1], &[]).expect_success();
         voters.start(1)?;
-        let shown = ask(&voters, &["quorum", "policy"]);
+        let shown = run_client(&voters, &["quorum", "policy"]);
         assert!(shown.contains(&setting), "{shown}");
     }
     Ok(())
@@ -171,12 +171,12 @@ fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
         leave_2_behind(&mut voters)?;
         assert_plan(&voters, &[2, 3], &[PROVEN, "node 3 becomes"]);
         format_again(&voters, 3)?;
-        assert_plan(&voters, &[2, 3], &[DOUBTED, "its log is empty"]);
+        assert_plan(&voters, &[2, 3], &[LOSS_WARNING, "its log is empty"]);
         // Simulate that the reformatted voter has fetched the first records from the leader.
         fs::remove_dir_all(voters.log_dir(3))?;
         fs::create_dir(voters.log_dir(3))?;
         crate::common::copy_files(&voters.log_dir(2), &voters.log_dir(3));
-        assert_plan(&voters, &[2, 3], &[DOUBTED, "had another directory"]);
+        assert_plan(&voters, &[2, 3], &[LOSS_WARNING, "had another directory"]);
     }
     Ok(())
 }
@@ -220,7 +220,7 @@ fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
     }
     voters.append(&lines("other", 50))?;
     voters.kill_all(&[2, 3])?;
-    assert_plan(&voters, &[1, 2, 3], &[DOUBTED, "knows of records"]);
+    assert_plan(&voters, &[1, 2, 3], &[LOSS_WARNING, "knows of records"]);
     Ok(())
 }
 
@@ -229,7 +229,7 @@ fn half_of_the_voters_prove_nothing_because_they_may_have_been_removed() -> Test
     let mut voters = voters(2).start()?;
     voters.append("one\n")?;
     voters.stop_all()?;
-    assert_plan(&voters, &[2], &[DOUBTED, "voter 1"]);
+    assert_plan(&voters, &[2], &[LOSS_WARNING, "voter 1"]);
     assert_plan(&voters, &[1, 2], &[PROVEN]);
     Ok(())
 }
@@ -244,7 +244,7 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     let position = leave_2_behind(&mut voters)?;
     let config = voters.config(2).display().to_string();
     let said = recover(&voters, &[2], &["--config", &config]).expect_success();
-    assert!(said.contains(DOUBTED), "{said}");
+    assert!(said.contains(LOSS_WARNING), "{said}");
 
     // Simulate an interruption while the new files are being moved into place.
     let (log, new) = (voters.log_dir(2), voters.log_dir(2).join("recover-new"));
@@ -291,7 +291,7 @@ fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
     voters.kill(1)?;
     recover(&voters, &[1], &[]).expect_success();
     voters.start_all()?;
-    assert!(ask(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact"));
+    assert!(run_client(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact"));
     compact_past(&voters, put(&voters, "filler", Some(b""))?);
     assert_eq!(read(&voters), before);
     Ok(())

@@ -6,7 +6,7 @@ use super::older_releases::{
     FIFTH, FIRST, FOURTH, SECOND, THIRD, embedded_upgrade_and_downgrade, release,
     secured_upgrade_and_downgrade,
 };
-use super::restoring::{SMALL, ask, compact_past, put, upgrade};
+use super::restoring::{SMALL, compact_past, put, run_client, upgrade};
 use crate::common::{TestResult, fixed_voters, read_all};
 use quorate_testbed::{Voters, archives};
 use std::path::Path;
@@ -38,13 +38,13 @@ fn store_directory(commit: &str, archive: &Path) -> TestResult {
         .start()?;
     if compacts {
         upgrade(&voter);
-        ask(
+        run_client(
             &voter,
             &["quorum", "policy", "--set", "cleanup.policy=compact"],
         );
     }
     if [THIRD, FOURTH].contains(&commit) {
-        ask(&voter, &["quorum", "policy", "--set", "conditions=on"]);
+        run_client(&voter, &["quorum", "policy", "--set", "conditions=on"]);
     }
     for number in 0..KEYS {
         let text = format!("key {number}");

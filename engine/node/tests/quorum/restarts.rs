@@ -61,13 +61,16 @@ fn a_node_with_logins_restarts_unchanged_while_acls_are_turned_on_and_off() -> T
         nodes.wait_for_log(2, UNENFORCED);
         nodes.kill(1);
         if let Some(refusal) = refusal {
-            assert_refused(&nodes.refused(1, &[LOGINS]), &[refusal]);
+            assert_refused(&nodes.expect_refused_start(1, &[LOGINS]), &[refusal]);
         }
     }
     // A log without this record may come from a node that has enforced its ACLs.
     nodes.kill(2);
     fs::remove_file(nodes.dir(2).join(format!("{TOPIC}-0/quorate-enforced")))?;
-    assert_refused(&nodes.refused(2, &[LOGINS]), &["the log has ACLs"]);
+    assert_refused(
+        &nodes.expect_refused_start(2, &[LOGINS]),
+        &["the log has ACLs"],
+    );
     Ok(())
 }
 
@@ -81,6 +84,6 @@ fn a_running_node_reports_a_file_that_would_stop_its_next_start() -> TestResult 
     nodes.wait_for_log(1, "its next start would fail");
     wait_until_ready(&nodes, 1);
     nodes.kill(1);
-    assert_refused(&nodes.refused(1, &[]), &["quorum-state"]);
+    assert_refused(&nodes.expect_refused_start(1, &[]), &["quorum-state"]);
     Ok(())
 }

@@ -25,7 +25,7 @@ pub const GAP: i64 = 1_000_000_000_000;
 pub const SMALL: &str = "internal.metadata.log.segment.bytes=65536
 metadata.log.max.record.bytes.between.snapshots=65536";
 
-pub fn ask(voters: &Voters, arguments: &[&str]) -> String {
+pub fn run_client(voters: &Voters, arguments: &[&str]) -> String {
     run(voters.client(arguments), "", WAIT_LIMIT).expect_success()
 }
 
@@ -81,7 +81,7 @@ pub fn set_compact(voters: &Voters, delete_retention_ms: &str) {
     upgrade(voters);
     let retention = format!("delete.retention.ms={delete_retention_ms}");
     let policy = "cleanup.policy=compact";
-    ask(
+    run_client(
         voters,
         &["quorum", "policy", "--set", policy, "--set", &retention],
     );
@@ -108,13 +108,13 @@ pub fn restore(voters: &mut Voters, backup: &Path) -> TestResult<String> {
 }
 
 pub fn save(voters: &Voters, backup: &Path) {
-    ask(voters, &["snapshot", "save", &backup.to_string_lossy()]);
+    run_client(voters, &["snapshot", "save", &backup.to_string_lossy()]);
 }
 
 /// Asserts that `quorate tail`, the client library and librdkafka all read exactly `expected`,
 /// starting at offset `from`.
 pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult {
-    let tailed = ask(voters, &["tail", "--from", &from.to_string()]);
+    let tailed = run_client(voters, &["tail", "--from", &from.to_string()]);
     let values = tailed.lines().filter_map(|line| line.split_once(": "));
     let tailed: String = values.map(|(_, value)| format!("{value}\n")).collect();
     assert_eq!(tailed, expected, "tail");
@@ -249,7 +249,8 @@ fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
 
     voters.kill_all(&[1, 2, 3])?;
     voters.start_all()?;
-    let is_compacted = || ask(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact");
+    let is_compacted =
+        || run_client(&voters, &["quorum", "policy"]).contains("cleanup.policy=compact");
     assert!(is_compacted());
     upgrade(&voters);
     assert!(is_compacted());
@@ -277,7 +278,7 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
     upgrade(&voters);
     voters.append(&lines("old", 20))?;
     let position = voters.leader()?.high_watermark.0;
-    let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
+    let set = |setting| run_client(&voters, &["quorum", "policy", "--set", setting]);
     set("cleanup.policy=delete");
     set("retention.ms=500");
     wait_for("retention", || {
@@ -299,11 +300,11 @@ fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> 
     save(&voters, &backup);
     restore(&mut voters, &backup)?;
     upgrade(&voters);
-    let set = |setting| ask(&voters, &["quorum", "policy", "--set", setting]);
+    let set = |setting| run_client(&voters, &["quorum", "policy", "--set", setting]);
     set("cleanup.policy=delete");
     set("retention.ms=500");
     wait_for("retention", || {
-        ask(&voters, &["tail"]).is_empty().then_some(())
+        run_client(&voters, &["tail"]).is_empty().then_some(())
     });
     set("retention.ms=3600000");
     voters.append(&lines("new", 5))?;
@@ -322,7 +323,7 @@ fn changes_of_the_policy_at_once_all_count() -> TestResult {
                 scope.spawn(|| run(command, "", WAIT_LIMIT).expect_success());
             }
         });
-        let policy = ask(&voters, &["quorum", "policy"]);
+        let policy = run_client(&voters, &["quorum", "policy"]);
         let is_set = |setting: &String| policy.lines().any(|line| line == setting);
         assert!(settings.iter().all(is_set), "round {round}: {policy}");
     }
@@ -386,7 +387,7 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
         hold.held.store(0, SeqCst);
         hold.is_on.store(true, SeqCst);
         let printed = thread::scope(|scope| {
-            let command = scope.spawn(|| ask(&voters, &arguments));
+            let command = scope.spawn(|| run_client(&voters, &arguments));
             wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
             let moved = put(&voters, "moved", Some(b"meanwhile")).expect("an offset");
             compact_past(&voters, moved.max(last));
@@ -417,7 +418,7 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
     let saved = thread::scope(|scope| {
         let command = scope.spawn(|| run(command, "", WAIT_LIMIT));
         wait_for("a Fetch", || (hold.held.load(SeqCst) > 0).then_some(()));
-        ask(
+        run_client(
             &voters,
             &["quorum", "policy", "--set", "delete.retention.ms=1"],
         );
@@ -475,7 +476,7 @@ fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer()
     let (mut voter, dir) = (fixed_voter().start()?, scratch_dir());
     voter.append("secret\n")?;
     let backup = dir.path().join("backup").display().to_string();
-    ask(&voter, &["snapshot", "save", &backup]);
+    run_client(&voter, &["snapshot", "save", &backup]);
     voter.kill(1)?;
     fs::remove_dir_all(voter.data_dir(1))?;
     format(

@@ -67,7 +67,7 @@ fn only_equal_backups_on_all_voters_restore_and_later_starts_ignore_the_file() -
     let (mut nodes, backup) = quorum_with_backup()?;
     let other = save(&nodes, "other");
     wipe(&mut nodes, &ALL);
-    let refused = nodes.refused(1, &["--from", "missing"]);
+    let refused = nodes.expect_refused_start(1, &["--from", "missing"]);
     assert!(
         refused.stderr.contains("cannot restore missing"),
         "{refused:?}"
@@ -147,7 +147,7 @@ fn two_wiped_voters_wait_for_an_unreachable_third_and_keep_its_newer_records() -
         .to_string();
     let dir = nodes.dir(3).display().to_string();
     nodes
-        .ask(&["recover", "--dir", &dir, "--config", &config])
+        .run_client(&["recover", "--dir", &dir, "--config", &config])
         .expect_success();
     start_from(&mut nodes, &ALL, &backup);
     promote(&nodes, &[1, 2]);
@@ -163,7 +163,7 @@ fn a_log_that_has_lost_its_identity_file_is_not_overwritten() -> TestResult {
     }
     fs::remove_file(nodes.dir(1).join("meta.properties"))?;
     for _ in 0..2 {
-        let refused = nodes.refused(1, &["--from", &backup]);
+        let refused = nodes.expect_refused_start(1, &["--from", &backup]);
         assert!(
             refused.stderr.contains("has no meta.properties"),
             "{refused:?}"
@@ -211,12 +211,12 @@ fn a_log_that_is_moved_back_after_a_failed_restore_is_not_deleted() -> TestResul
     fs::remove_dir_all(nodes.dir(1))?;
     wipe(&mut nodes, &[2, 3]);
     let taken_port = nodes.wait_for("a free port", || TcpListener::bind(nodes.client(1)).ok());
-    nodes.refused(1, &["--from", &backup]);
+    nodes.expect_refused_start(1, &["--from", &backup]);
     drop(taken_port);
     assert!(nodes.dir(1).join("quorate-restoring").exists());
 
     fs::rename(&aside, &log)?;
-    let refused = nodes.refused(1, &["--from", &backup]);
+    let refused = nodes.expect_refused_start(1, &["--from", &backup]);
     assert!(
         refused.stderr.contains("has no meta.properties"),
         "{refused:?}"

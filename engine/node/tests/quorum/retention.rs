@@ -43,7 +43,7 @@ fn put(voters: &Voters, timestamp: i64, key: &str, bytes: usize) {
     });
 }
 
-fn listed(voters: &Voters, timestamp: i64) -> Option<i64> {
+fn list_offset(voters: &Voters, timestamp: i64) -> Option<i64> {
     let request = ListOffsetsRequest {
         topics: vec![ListOffsetsTopic {
             name: TOPIC.into(),
@@ -82,9 +82,9 @@ fn retention_empties_a_quiet_log_whatever_its_timestamps_are() -> TestResult {
         put(&voters, timestamp, "key", 100_000);
     }
     wait_for("empty logs", || {
-        let end = listed(&voters, LATEST_TIMESTAMP)?;
+        let end = list_offset(&voters, LATEST_TIMESTAMP)?;
         let are_empty = voters.ids().all(|id| segments(&voters, id) == [end]);
-        (are_empty && listed(&voters, EARLIEST_TIMESTAMP)? == end).then_some(())
+        (are_empty && list_offset(&voters, EARLIEST_TIMESTAMP)? == end).then_some(())
     });
     assert_eq!(
         run(voters.client(&["tail"]), "", WAIT_LIMIT).expect_success(),
@@ -141,7 +141,7 @@ fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
         put(&voters, 1, "spacer", 100_000);
     }
     put(&voters, 1, "moved", 2);
-    let end = wait_for("the end", || listed(&voters, LATEST_TIMESTAMP));
+    let end = wait_for("the end", || list_offset(&voters, LATEST_TIMESTAMP));
     wait_for("compaction", || {
         put(&voters, 1, "more", 100_000);
         let mut bases = voters.ids().flat_map(|id| segments(&voters, id));

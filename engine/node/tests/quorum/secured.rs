@@ -3,8 +3,8 @@
 #![allow(clippy::disallowed_methods)] // These tests use real time.
 
 use crate::common::{
-    Dev, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, Way, call, fault_voters,
-    quorate, read_all, run, s, scrape, scratch_dir, voters, wait_for,
+    AuthMethod, Dev, FailureDetection, Load, QUORATE, Secured, TestResult, WAIT_LIMIT, call,
+    fault_voters, quorate, read_all, run, s, scrape, scratch_dir, voters, wait_for,
 };
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, Search};
@@ -20,13 +20,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
-const SCRAM: Way = Way::Login("SCRAM-SHA-256");
+const SCRAM: AuthMethod = AuthMethod::Login("SCRAM-SHA-256");
 
-const WAYS: [Way; 4] = [
+const AUTH_METHODS: [AuthMethod; 4] = [
     SCRAM,
-    Way::Login("SCRAM-SHA-512"),
-    Way::Login("PLAIN"),
-    Way::Certificate,
+    AuthMethod::Login("SCRAM-SHA-512"),
+    AuthMethod::Login("PLAIN"),
+    AuthMethod::Certificate,
 ];
 
 /// The number of records that each client appends.
@@ -43,10 +43,10 @@ fn address(text: &str) -> (String, u16) {
 fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
     let mut secured = Secured::of(fault_voters(3))?;
     let acked = AtomicUsize::new(0);
-    let clients = WAYS.map(|way| (way, secured.bootstrap(way), secured.security(way)));
+    let clients = AUTH_METHODS.map(|way| (way, secured.bootstrap(way), secured.security(way)));
     let old = secured.voters.leader()?;
     thread::scope(|scope| -> TestResult {
-        let append = |(way, bootstrap, security): (Way, String, TestResult<_>)| {
+        let append = |(way, bootstrap, security): (AuthMethod, String, TestResult<_>)| {
             let bootstrap: Vec<_> = bootstrap.split(',').map(address).collect();
             let (acked, kind, search) = (&acked, ListenerKind::Client, Search::default());
             let done = client::run(async {
@@ -86,7 +86,7 @@ fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
         .iter()
         .filter_map(|record| record.value.as_deref())
         .collect();
-    for way in WAYS {
+    for way in AUTH_METHODS {
         for number in 0..RECORDS {
             let value = format!("{way:?} {number}");
             assert!(
@@ -248,7 +248,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
         .replace("alice's secret", "bob's secret")
         .replace("alice", "bob");
     fs::write(secured.file("bob"), settings)?;
-    let as_bob = |arguments: &[&str], input| -> crate::common::Finished {
+    let as_bob = |arguments: &[&str], input| -> crate::common::CommandResult {
         let mut command = Command::new(QUORATE);
         command
             .args(arguments)

@@ -119,7 +119,7 @@ fn read_with_client(addresses: &[(String, u16)]) -> State {
 }
 
 /// Returns the total size of the segments and snapshots in `dir`.
-fn bytes_kept(dir: &PathBuf) -> u64 {
+fn log_disk_bytes(dir: &PathBuf) -> u64 {
     let files = fs::read_dir(dir).into_iter().flatten().flatten();
     let holds = |name: &str| name.ends_with(".log") || name.contains(".checkpoint");
     let files = files.filter(|file| file.file_name().to_str().is_some_and(holds));
@@ -128,7 +128,7 @@ fn bytes_kept(dir: &PathBuf) -> u64 {
         .sum()
 }
 
-fn ask(voters: &Voters, arguments: &[&str]) {
+fn run_client(voters: &Voters, arguments: &[&str]) {
     run(voters.client(arguments), "", WAIT_LIMIT).expect_success();
 }
 
@@ -136,7 +136,7 @@ fn ask(voters: &Voters, arguments: &[&str]) {
 fn replace(voters: &mut Voters) -> TestResult {
     let leader = voters.leader()?.leader_id;
     let id = leader % 3 + 1;
-    ask(voters, &["quorum", "remove-voter", "--id", &id.to_string()]);
+    run_client(voters, &["quorum", "remove-voter", "--id", &id.to_string()]);
     voters.kill(id)?;
     fs::remove_dir_all(voters.data_dir(id))?;
     voters.start(id)?;
@@ -161,7 +161,7 @@ fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> Test
         // Kafka's default of 20 MiB is as large as this test's whole state.
         .setting("metadata.log.max.record.bytes.between.snapshots=4194304")
         .start()?;
-    ask(
+    run_client(
         &voters,
         &["quorum", "policy", "--set", "cleanup.policy=compact"],
     );
@@ -174,7 +174,7 @@ fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> Test
     let largest = Background::start(move |stop| {
         let mut largest = 0;
         while !stop.load(Ordering::Acquire) {
-            largest = dirs.iter().map(bytes_kept).fold(largest, u64::max);
+            largest = dirs.iter().map(log_disk_bytes).fold(largest, u64::max);
             // This is the sampling interval.
             std::thread::sleep(Duration::from_millis(20));
         }

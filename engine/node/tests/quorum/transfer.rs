@@ -2,8 +2,8 @@
 //! errors for producers, and a refused transfer must not disturb clients.
 
 use crate::common::{
-    Background, FailureDetection, Finished, Load, RawClient, Record, TestResult, WAIT_LIMIT, batch,
-    read_all, run, stop_and_compare, voters, wait_for,
+    Background, CommandResult, FailureDetection, Load, RawClient, Record, TestResult, WAIT_LIMIT,
+    batch, read_all, run, stop_and_compare, voters, wait_for,
 };
 use quorate_client::blocking_client::BlockingClient;
 use quorate_security::ClientSecurity;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 const TRANSFERS: usize = 9;
 
-fn transfer(voters: &Voters, to: i32) -> Finished {
+fn transfer(voters: &Voters, to: i32) -> CommandResult {
     run(voters.transfer(to), "", WAIT_LIMIT)
 }
 

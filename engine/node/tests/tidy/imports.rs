@@ -20,7 +20,7 @@ pub fn imports(src: &Path) -> Imports {
     read_modules(src, &[], &mut sources);
     let mut reexports = BTreeMap::new();
     for (module, text) in &sources {
-        for (is_public, import) in used(text, module) {
+        for (is_public, import) in used_paths(text, module) {
             if is_public && let Some(item) = import.last() {
                 let name = [module.clone(), vec![item.clone()]].concat();
                 reexports.insert(name, import);
@@ -30,7 +30,7 @@ pub fn imports(src: &Path) -> Imports {
     let found = |(module, text): (&Names, &String)| {
         // Re-exporting an item of a child module is not a dependency.
         let is_own = |import: &Names| import.len() > module.len() && import.starts_with(module);
-        let imports = used(text, module).into_iter();
+        let imports = used_paths(text, module).into_iter();
         let imports = imports.filter(|(is_public, import)| !(*is_public && is_own(import)));
         let imports =
             imports.filter(|(_, import)| import.first().is_none_or(|top| top != "released"));
@@ -118,7 +118,7 @@ fn home(
 }
 
 /// Returns the crate-local paths that `code` uses, each with a flag that is set for a re-export.
-fn used(code: &str, module: &[String]) -> Vec<(bool, Names)> {
+fn used_paths(code: &str, module: &[String]) -> Vec<(bool, Names)> {
     let mut found = Vec::new();
     let statements = code.split("use ").skip(1);
     let is_public = |text: &str| {

@@ -52,7 +52,7 @@ fn code_includes_only_files_of_its_own_package() {
         for macro_name in ["include_str!(\"", "include_bytes!(\""] {
             for rest in text.split(macro_name).skip(1) {
                 let included = rest.split('"').next().unwrap_or_default();
-                let included = plain(&path.parent().unwrap().join(included));
+                let included = normalize_path(&path.parent().unwrap().join(included));
                 let at = path.display();
                 assert!(
                     included.starts_with(dir),
@@ -65,7 +65,7 @@ fn code_includes_only_files_of_its_own_package() {
 }
 
 /// Resolves the `..` components of `path` without accessing the file system.
-fn plain(path: &Path) -> PathBuf {
+fn normalize_path(path: &Path) -> PathBuf {
     let mut plain = PathBuf::new();
     for part in path.components() {
         match part {

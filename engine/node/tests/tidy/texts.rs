@@ -46,7 +46,7 @@ fn literals(source: &str) -> Vec<(usize, String)> {
         } else if rest.starts_with('"') {
             let length = length_of(rest);
             let line = source[..at].matches('\n').count() + 1;
-            found.push((line, joined(&rest[1..length - 1])));
+            found.push((line, join_continuations(&rest[1..length - 1])));
             length
         } else {
             1
@@ -67,7 +67,7 @@ fn length_of(rest: &str) -> usize {
 }
 
 /// Removes backslash line continuations from a string literal.
-fn joined(literal: &str) -> String {
+fn join_continuations(literal: &str) -> String {
     let mut lines = literal.split("\\\n");
     let first = lines.next().unwrap_or_default().to_owned();
     lines.fold(first, |text, line| text + line.trim_start())

@@ -24,16 +24,16 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use throttle::Throttle;
 
 /// The time after its last report at which a problem expires.
-const OVER_AFTER_MS: u64 = 30_000;
+const EXPIRE_AFTER_MS: u64 = 30_000;
 
 /// The interval at which an ongoing problem is logged again.
-const LINE_INTERVAL_MS: u64 = 60_000;
+const LOG_INTERVAL_MS: u64 = 60_000;
 
 /// The maximum number of stored problems per kind. Untrusted peers can trigger some kinds without
 /// limit.
 const OF_A_KIND_MAX: usize = 32;
 
-/// The maximum number of log lines for all problems together per [`LINE_INTERVAL_MS`].
+/// The maximum number of log lines for all problems together per [`LOG_INTERVAL_MS`].
 const LINES_MAX: u32 = 64;
 
 /// The category of a problem.
@@ -135,7 +135,7 @@ struct Entry {
 
 impl Entry {
     fn lasts(&self, now: Instant) -> bool {
-        !self.is_over && now.ms_since(self.reported_at) < OVER_AFTER_MS
+        !self.is_over && now.ms_since(self.reported_at) < EXPIRE_AFTER_MS
     }
 }
 
@@ -152,7 +152,7 @@ impl Default for Problems {
     fn default() -> Self {
         Self(Arc::new(Mutex::new(List {
             entries: Vec::new(),
-            lines: Throttle::new(LINES_MAX, LINE_INTERVAL_MS),
+            lines: Throttle::new(LINES_MAX, LOG_INTERVAL_MS),
         })))
     }
 }
@@ -164,16 +164,16 @@ impl Problems {
         let list = &mut *list;
         let known = |entry: &Entry| entry.problem == problem;
         let index = list.entries.iter().position(known).unwrap_or_else(|| {
-            list.make_room(problem.kind);
+            list.evict_if_full(problem.kind);
             list.entries.push(Entry {
                 problem,
                 reported_at: now,
                 is_over: false,
-                lines: Throttle::new(1, LINE_INTERVAL_MS),
+                lines: Throttle::new(1, LOG_INTERVAL_MS),
             });
             list.entries.len() - 1
         });
-        let node = list.node_behind(&list.entries[index].problem);
+        let node = list.node_at_bootstrap_address(&list.entries[index].problem);
         let is_duplicate = node.is_some_and(|node| node.lasts(now));
         let entry = &mut list.entries[index];
         entry.reported_at = now;
@@ -191,7 +191,9 @@ impl Problems {
         let mut list = self.lock();
         for index in 0..list.entries.len() {
             let problem = &list.entries[index].problem;
-            let node = list.node_behind(problem).map(|node| node.problem.id);
+            let node = list
+                .node_at_bootstrap_address(problem)
+                .map(|node| node.problem.id);
             let is_it = problem.kind == kind && (problem.id == id || node == Some(id));
             if is_it && !std::mem::replace(&mut list.entries[index].is_over, true) && node.is_none()
             {
@@ -209,7 +211,7 @@ impl Problems {
         let mut current: Vec<Problem> = Vec::new();
         for entry in list.entries.iter().filter(|entry| entry.lasts(now)) {
             let mut problem = entry.problem.clone();
-            if let Some(node) = list.node_behind(&problem) {
+            if let Some(node) = list.node_at_bootstrap_address(&problem) {
                 if node.lasts(now) {
                     continue;
                 }
@@ -231,7 +233,7 @@ impl Problems {
 impl List {
     /// Returns the latest report of an unreachable node that has the address of the bootstrap
     /// server in `problem`. A node without a leader dials most voters under both names.
-    fn node_behind(&self, problem: &Problem) -> Option<&Entry> {
+    fn node_at_bootstrap_address(&self, problem: &Problem) -> Option<&Entry> {
         if problem.id >= 0 || problem.kind != ProblemKind::Unreachable {
             return None;
         }
@@ -244,7 +246,7 @@ impl List {
     }
 
     /// Evicts the least recently reported problem of `kind` if that kind is at its limit.
-    fn make_room(&mut self, kind: ProblemKind) {
+    fn evict_if_full(&mut self, kind: ProblemKind) {
         let of_kind = || {
             (0..)
                 .zip(&self.entries)

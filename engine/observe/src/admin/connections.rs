@@ -277,14 +277,14 @@ mod tests {
     use std::thread::{self, JoinHandle};
 
     /// A test server that answers every request with a body of fixed size.
-    struct Served {
+    struct TestServer {
         address: SocketAddr,
         stop: Arc<AtomicBool>,
         open_max: Arc<AtomicUsize>,
         thread: Option<JoinHandle<()>>,
     }
 
-    fn serve(body_bytes: usize) -> Served {
+    fn serve(body_bytes: usize) -> TestServer {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let stop = Arc::new(AtomicBool::new(false));
@@ -302,7 +302,7 @@ mod tests {
             }
         };
         let thread = Some(thread::spawn(run));
-        Served {
+        TestServer {
             address,
             stop,
             open_max,
@@ -310,7 +310,7 @@ mod tests {
         }
     }
 
-    impl Served {
+    impl TestServer {
         fn connect(&self) -> TcpStream {
             let stream = TcpStream::connect(self.address).unwrap();
             stream
@@ -328,7 +328,7 @@ mod tests {
         }
     }
 
-    impl Drop for Served {
+    impl Drop for TestServer {
         fn drop(&mut self) {
             self.stop.store(true, Ordering::Release);
             self.thread.take().unwrap().join().unwrap();

@@ -55,7 +55,7 @@ impl Exposition {
 
     /// Writes one sample per counter, with the counter's name as the value of the extra label
     /// `label`.
-    pub(super) fn named(
+    pub(super) fn named_counters(
         &mut self,
         name: &str,
         labels: Labels<'_>,
@@ -79,14 +79,18 @@ impl Exposition {
         let counts: Counts = histogram.read();
         let bucket = format!("{name}_bucket");
         for bound in scale.bounds() {
-            let shown = scale.show(bound);
+            let shown = scale.format_value(bound);
             let labels: Vec<_> = labels.iter().copied().chain([("le", &*shown)]).collect();
             self.sample(&bucket, &labels, counts.at_most(bound));
         }
         let all = counts.count();
         let labels_inf: Vec<_> = labels.iter().copied().chain([("le", "+Inf")]).collect();
         self.sample(&bucket, &labels_inf, all);
-        self.sample(&format!("{name}_sum"), labels, scale.show(counts.sum()));
+        self.sample(
+            &format!("{name}_sum"),
+            labels,
+            scale.format_value(counts.sum()),
+        );
         self.sample(&format!("{name}_count"), labels, all);
     }
 
@@ -128,7 +132,7 @@ pub(super) const BYTES: Scale = Scale {
 };
 
 /// Buckets for counts from 1 to 16,384.
-pub(super) const NUMBERS: Scale = Scale {
+pub(super) const COUNTS: Scale = Scale {
     first_bit: 0,
     last_bit: 14,
     divisor: 1,
@@ -145,7 +149,7 @@ impl Scale {
     }
 
     #[allow(clippy::cast_precision_loss)] // only used for display
-    fn show(self, value: u64) -> String {
+    fn format_value(self, value: u64) -> String {
         match self.divisor {
             1 => value.to_string(),
             divisor => (value as f64 / f64::from(divisor)).to_string(),
@@ -189,7 +193,7 @@ mod tests {
         let scale = Scale {
             first_bit: 1,
             last_bit: 3,
-            ..NUMBERS
+            ..COUNTS
         };
         page.histogram("h", &[("s", "t")], &scale, &histogram);
         assert_eq!(
@@ -202,7 +206,7 @@ mod tests {
 
     #[test]
     fn times_are_shown_in_seconds() {
-        assert_eq!(SECONDS.show(1 << 30), "1.073741824");
+        assert_eq!(SECONDS.format_value(1 << 30), "1.073741824");
         assert_eq!(SECONDS.bounds().count(), 41);
         assert_eq!(SECONDS.bounds().next(), Some(16_384));
     }

@@ -7,7 +7,7 @@ use serde::Serialize;
 use std::cmp::Reverse;
 
 /// The maximum number of consumer groups to report. Those with the most recent commits are chosen.
-const SHOWN_MAX: usize = 1000;
+const REPORTED_GROUPS_MAX: usize = 1000;
 
 /// The percentage of a storage limit at which the status page shows a warning.
 const WARNING_PERCENT: u64 = 90;
@@ -58,7 +58,7 @@ fn spaces(report: &GroupReport) -> [Space; 3] {
     ]
 }
 
-fn shown(report: &GroupReport) -> Vec<Group<'_>> {
+fn reported_groups(report: &GroupReport) -> Vec<Group<'_>> {
     let Some((earliest, latest)) = report.range else {
         return Vec::new();
     };
@@ -70,7 +70,7 @@ fn shown(report: &GroupReport) -> Vec<Group<'_>> {
     });
     let mut groups: Vec<Group<'_>> = groups.collect();
     groups.sort_by_key(|group| Reverse(group.committed_ms));
-    groups.truncate(SHOWN_MAX);
+    groups.truncate(REPORTED_GROUPS_MAX);
     groups.sort_by_key(|group| group.name);
     groups
 }
@@ -86,7 +86,7 @@ impl<'a> Groups<'a> {
         };
         Self {
             count: report.offsets.iter().count(),
-            shown: shown(report),
+            shown: reported_groups(report),
             warnings: spaces(report).into_iter().filter_map(warning).collect(),
         }
     }
@@ -104,7 +104,7 @@ pub(super) fn write_groups(page: &mut Exposition, report: &GroupReport) {
     let help =
         "Consumer group lag on the leader: the latest offset minus the group's committed offset.";
     page.family(name, Kind::Gauge, help);
-    for group in shown(report) {
+    for group in reported_groups(report) {
         page.sample(name, &[("group", group.name)], group.lag);
     }
     let name = "quorate_group_bytes";

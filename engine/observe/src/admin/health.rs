@@ -94,7 +94,7 @@ pub(super) fn readiness(
     let mut checks = vec![liveness(now, None), running, leader];
     match status.role {
         Role::Leader => checks.extend([epoch_begun(status), majority(signs)]),
-        Role::Follower => checks.extend([leader_heard(signs), caught_up(status, signs)]),
+        Role::Follower => checks.extend([leader_contact(signs), caught_up(status, signs)]),
         _ => {}
     }
     if let Some(lost) = &details.lost_majority {
@@ -223,7 +223,7 @@ fn majority(signs: &Signs) -> Check {
     Check::new("majority", has_majority, says)
 }
 
-fn leader_heard(signs: &Signs) -> Check {
+fn leader_contact(signs: &Signs) -> Check {
     if !signs.has(Fault::NoLeader) {
         return Check::new("fetching", true, "the leader responds");
     }
@@ -329,7 +329,7 @@ pub(super) mod tests {
     }
 
     /// Returns the names of the failing readiness checks.
-    fn failed(status: &NodeStatus) -> Vec<&'static str> {
+    fn failed_checks(status: &NodeStatus) -> Vec<&'static str> {
         let checks = readiness(status.at, Ok(status));
         let failed = checks.iter().filter(|check| !check.ok);
         failed.map(|check| check.name).collect()
@@ -338,32 +338,32 @@ pub(super) mod tests {
     #[test]
     fn without_a_leader_nobody_is_ready() {
         for role in [Role::Unattached, Role::Prospective, Role::Candidate] {
-            assert_eq!(failed(&status(role, None)), ["leader"]);
-            let last = failed(&status(role, Some(2)));
+            assert_eq!(failed_checks(&status(role, None)), ["leader"]);
+            let last = failed_checks(&status(role, Some(2)));
             assert_eq!(last, ["leader"], "the last one is not followed any more");
         }
-        assert_eq!(failed(&status(Role::Resigned, Some(1))), ["leader"]);
+        assert_eq!(failed_checks(&status(Role::Resigned, Some(1))), ["leader"]);
     }
 
     #[test]
     fn a_leader_is_ready_once_its_epoch_has_committed() {
         let mut leader = status(Role::Leader, Some(1));
-        assert_eq!(failed(&leader), ["high-watermark"]);
+        assert_eq!(failed_checks(&leader), ["high-watermark"]);
         leader.high_watermark = Some(Offset(50));
-        assert!(failed(&leader).is_empty());
+        assert!(failed_checks(&leader).is_empty());
         leader.is_stopping = true;
-        assert_eq!(failed(&leader), ["running"]);
+        assert_eq!(failed_checks(&leader), ["running"]);
     }
 
     #[test]
     fn a_follower_is_ready_while_it_hears_its_leader_and_keeps_up() {
         let mut follower = status(Role::Follower, Some(1));
-        assert_eq!(failed(&follower), ["fetching", "caught-up"]);
+        assert_eq!(failed_checks(&follower), ["fetching", "caught-up"]);
         follower.hears_leader = true;
         follower.leader_high_watermark = Some(Offset(90));
-        assert_eq!(failed(&follower), ["caught-up"]);
+        assert_eq!(failed_checks(&follower), ["caught-up"]);
         follower.caught_up_at = Some(ms(90_000));
-        assert!(failed(&follower).is_empty());
+        assert!(failed_checks(&follower).is_empty());
         follower.caught_up_at = Some(ms(89_999));
         let checks = readiness(follower.at, Ok(&follower));
         let line = checks.last().unwrap().line();
@@ -400,18 +400,18 @@ pub(super) mod tests {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
         leader.keeping.repair = RepairState::Repairing;
-        assert_eq!(failed(&leader), [""; 0]);
+        assert_eq!(failed_checks(&leader), [""; 0]);
         leader.keeping.repair = RepairState::Lacking;
-        assert_eq!(failed(&leader), ["log"]);
+        assert_eq!(failed_checks(&leader), ["log"]);
     }
 
     #[test]
     fn a_node_with_a_full_disk_is_of_no_use() {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
-        assert_eq!(failed(&leader), [""; 0]);
+        assert_eq!(failed_checks(&leader), [""; 0]);
         leader.is_disk_full = true;
-        assert_eq!(failed(&leader), ["disk"]);
+        assert_eq!(failed_checks(&leader), ["disk"]);
     }
 
     #[test]
@@ -419,7 +419,7 @@ pub(super) mod tests {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
         leader.has_majority = false;
-        assert_eq!(failed(&leader), ["majority"]);
+        assert_eq!(failed_checks(&leader), ["majority"]);
     }
 
     #[test]
@@ -429,9 +429,12 @@ pub(super) mod tests {
         follower.leader_high_watermark = Some(Offset(50));
         follower.caught_up_at = Some(follower.at);
         follower.disk_stalled_since = Some(ms(98_000));
-        assert!(failed(&follower).is_empty(), "a write may take a moment");
+        assert!(
+            failed_checks(&follower).is_empty(),
+            "a write may take a moment"
+        );
         follower.disk_stalled_since = Some(ms(97_000));
-        assert_eq!(failed(&follower), ["disk"]);
+        assert_eq!(failed_checks(&follower), ["disk"]);
         let checks = readiness(follower.at, Ok(&follower));
         let line = checks.last().unwrap().line();
         assert!(

@@ -49,7 +49,7 @@ pub(super) struct History {
 
 impl History {
     /// Appends a sample of the activity since the previous call.
-    pub(super) fn take(&mut self, wall_ms: i64, metrics: &Metrics) {
+    pub(super) fn record_sample(&mut self, wall_ms: i64, metrics: &Metrics) {
         let commits = metrics.commits.commit.read();
         let flushes = metrics.log.flush.read();
         let new_commits = commits.since(&self.commits);
@@ -99,17 +99,17 @@ mod tests {
         let mut history = History::default();
         metrics.raft.high_watermark.set(-1);
         metrics.commits.commit.record_many(500_000, 10);
-        history.take(1000, &metrics);
+        history.record_sample(1000, &metrics);
         metrics.raft.high_watermark.set(70);
-        history.take(2000, &metrics);
+        history.record_sample(2000, &metrics);
         metrics.raft.high_watermark.set(75);
         metrics.commits.commit.record_many(900_000, 4);
         metrics.log.flush.record(100_000);
-        history.take(3000, &metrics);
+        history.record_sample(3000, &metrics);
         metrics.raft.high_watermark.set(-1);
-        history.take(4000, &metrics);
+        history.record_sample(4000, &metrics);
         metrics.raft.high_watermark.set(76);
-        history.take(5000, &metrics);
+        history.record_sample(5000, &metrics);
 
         let all = history.from(0);
         let commits: Vec<_> = all.iter().map(|sample| sample.commits).collect();
@@ -126,7 +126,7 @@ mod tests {
     fn old_samples_are_forgotten() {
         let mut history = History::default();
         for second in 0..1000 {
-            history.take(second, &Metrics::new(0));
+            history.record_sample(second, &Metrics::new(0));
         }
         let all = history.from(0);
         assert_eq!(all.len(), SAMPLES_MAX);

@@ -11,7 +11,7 @@ use quorate_wire::describe_quorum::{
 };
 
 /// The age after which the leader's response is no longer shown.
-const OLD_AFTER_MS: u64 = 5_000;
+const STALE_AFTER_MS: u64 = 5_000;
 
 /// Returns the replicas and problems that the leader reported, provided that the report is recent
 /// and from the current leader.
@@ -21,7 +21,7 @@ pub(super) fn view(
 ) -> Option<(Vec<Replica>, Vec<DescribedProblem>)> {
     let is_current =
         status.leader.leader_id == Some(said.leader_id) && said.leader_epoch == status.epoch;
-    (status.hears_leader && is_current && status.at.ms_since(*at) < OLD_AFTER_MS)
+    (status.hears_leader && is_current && status.at.ms_since(*at) < STALE_AFTER_MS)
         .then(|| (replicas_of(status, said), said.problems.clone()))
 }
 

@@ -1,7 +1,7 @@
 //! The Prometheus metrics for the log's size, keys, snapshots and writes.
 
 use super::FileSystemFacts;
-use super::exposition::{BYTES, Exposition, Kind, NUMBERS, SECONDS};
+use super::exposition::{BYTES, COUNTS, Exposition, Kind, SECONDS};
 use super::inquiry::NodeStatus;
 use super::process::LogFiles;
 use crate::metrics::{Histogram, LogMetrics};
@@ -108,7 +108,7 @@ pub(super) fn write_log(page: &mut Exposition, log: &LogMetrics, syncs: &Histogr
         (
             "quorate_log_group_batches",
             "Batches per group commit.",
-            NUMBERS,
+            COUNTS,
             &log.group_batches,
         ),
     ] {

@@ -83,12 +83,12 @@ pub(super) struct FileCounter {
     last: Option<LogFiles>,
     /// The counting thread, joined on drop. Declared after the channels, because dropping them
     /// stops it.
-    _thread: Joined,
+    _thread: JoinOnDrop,
 }
 
-struct Joined(Option<thread::JoinHandle<()>>);
+struct JoinOnDrop(Option<thread::JoinHandle<()>>);
 
-impl Drop for Joined {
+impl Drop for JoinOnDrop {
     fn drop(&mut self) {
         let _ = self.0.take().map(thread::JoinHandle::join);
     }
@@ -111,7 +111,7 @@ impl FileCounter {
             ask,
             counts,
             last: None,
-            _thread: Joined(Some(thread.spawn(run)?)),
+            _thread: JoinOnDrop(Some(thread.spawn(run)?)),
         })
     }
 

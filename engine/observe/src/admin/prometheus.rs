@@ -597,7 +597,7 @@ fn write_raft(page: &mut Exposition, raft: &RaftMetrics) {
                 prospective.";
     page.family(name, Kind::Counter, help);
     for (state, counters) in ROLES.iter().zip(&raft.transitions) {
-        page.named(name, &[("state", state)], "reason", counters);
+        page.named_counters(name, &[("state", state)], "reason", counters);
     }
     let name = "quorate_refused_requests_total";
     page.family(

@@ -186,7 +186,7 @@ impl Quorum {
                 let voters = quorum.voters.iter().map(|replica| (replica, true));
                 let observers = quorum.observers.iter().map(|replica| (replica, false));
                 let all = voters.chain(observers);
-                all.map(|(replica, is_voter)| described(status, replica, is_voter))
+                all.map(|(replica, is_voter)| replica_row(status, replica, is_voter))
                     .collect()
             }
             (None, Some(replicas)) => replicas,
@@ -217,7 +217,7 @@ pub(super) fn endpoint_of(status: &NodeStatus, id: NodeId) -> String {
     voter.map_or_else(String::new, |voter| voter.endpoint.to_string())
 }
 
-fn described(status: &NodeStatus, replica: &ReplicaDescription, is_voter: bool) -> Replica {
+fn replica_row(status: &NodeStatus, replica: &ReplicaDescription, is_voter: bool) -> Replica {
     let end = replica.log_end_offset.map(|offset| offset.0);
     let ago = |at: Option<Instant>| Some(status.at.ms_since(at?));
     let id = replica.replica.id;

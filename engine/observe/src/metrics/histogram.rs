@@ -17,7 +17,7 @@ const BUCKETS: usize = ((OCTAVES - STEP_BITS + 1) * STEPS as u32) as usize;
 /// A single-writer histogram with log-linear buckets.
 #[derive(Debug)]
 pub struct Histogram {
-    /// Two counters per bucket, indexed by [`place_of`].
+    /// Two counters per bucket, indexed by [`bucket_index`].
     buckets: [Counter; 2 * BUCKETS],
     sum: Counter,
 }
@@ -45,7 +45,7 @@ fn bucket_of(value: u64) -> usize {
 ///
 /// Each bucket has one counter for its lowest value and one for the rest. Counts and sizes often
 /// equal a bucket bound, and this keeps both "below" and "at most" exact for them.
-fn place_of(value: u64) -> usize {
+fn bucket_index(value: u64) -> usize {
     let is_least = value.leading_zeros() + value.trailing_zeros() + STEP_BITS + 1 >= u64::BITS;
     2 * bucket_of(value) + usize::from(!is_least || value >> OCTAVES > 0)
 }
@@ -74,7 +74,7 @@ impl Histogram {
 
     /// Records `count` occurrences of `value`.
     pub fn record_many(&self, value: u64, count: u64) {
-        self.buckets[place_of(value)].add(count);
+        self.buckets[bucket_index(value)].add(count);
         self.sum.add(value.saturating_mul(count));
     }
 

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// The maximum number of unflushed Fetch responses that are tracked.
-const MARKS_MAX: usize = 1024;
+const TRACKED_RESPONSES_MAX: usize = 1024;
 
 /// Latency histograms of the replication stages in ns, with one value per non-empty Fetch response.
 #[derive(Debug, Default)]
@@ -35,7 +35,7 @@ pub struct ReplicationStages {
 pub struct ReplicationTrace {
     stages: Arc<ReplicationStages>,
     /// The end offset and append time of each unflushed Fetch response.
-    marks: VecDeque<(Offset, Instant)>,
+    unflushed_responses: VecDeque<(Offset, Instant)>,
 }
 
 impl ReplicationTrace {
@@ -44,20 +44,23 @@ impl ReplicationTrace {
     pub fn new(stages: Arc<ReplicationStages>) -> Self {
         Self {
             stages,
-            marks: VecDeque::new(),
+            unflushed_responses: VecDeque::new(),
         }
     }
 
     /// Records that fetched records were appended up to offset `end`.
     pub fn on_appended(&mut self, now: Instant, end: Offset) {
-        if self.marks.len() < MARKS_MAX {
-            self.marks.push_back((end, now));
+        if self.unflushed_responses.len() < TRACKED_RESPONSES_MAX {
+            self.unflushed_responses.push_back((end, now));
         }
     }
 
     /// Records that a write group with the given timestamps has flushed the log up to `end`.
     pub fn on_flushed(&mut self, end: Offset, times: GroupTimes) {
-        while let Some((_, appended)) = self.marks.pop_front_if(|(mark, _)| *mark <= end) {
+        while let Some((_, appended)) = self
+            .unflushed_responses
+            .pop_front_if(|(mark, _)| *mark <= end)
+        {
             let stages = &self.stages;
             stages.group.record(ns(appended, times.started));
             stages.write.record(ns(times.started, times.written));
@@ -68,7 +71,7 @@ impl ReplicationTrace {
 
     /// Discards all tracked appends. Called when the log is truncated.
     pub fn clear(&mut self) {
-        self.marks.clear();
+        self.unflushed_responses.clear();
     }
 }
 

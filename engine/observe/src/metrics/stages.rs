@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// The maximum number of tracked entries awaiting flush or commit. Further appends are merged into
 /// the last entry.
-const MARKS_MAX: usize = 4096;
+const TRACKED_APPENDS_MAX: usize = 4096;
 
 /// The minimum interval between log lines about slow commits.
 const SLOW_LOG_INTERVAL_MS: u64 = 1_000;
@@ -56,7 +56,7 @@ pub struct CommitStages {
 
 /// The timestamps of the batches appended in one loop iteration.
 #[derive(Clone, Copy, Debug)]
-struct Mark {
+struct AppendTimestamps {
     /// The end offset of the batches (exclusive).
     end: Offset,
     batches: u64,
@@ -73,11 +73,11 @@ pub struct CommitTrace {
     stages: Arc<CommitStages>,
     /// The tracked appends in offset order. `flushed` and `committed` count how many leading
     /// entries have reached those stages.
-    marks: VecDeque<Mark>,
+    tracked_appends: VecDeque<AppendTimestamps>,
     flushed: usize,
     committed: usize,
     /// The appends committed in this iteration whose responses have not been sent yet.
-    responding: Vec<Mark>,
+    responding: Vec<AppendTimestamps>,
     slow_ns: Option<u64>,
     slow_logged_at: Option<Instant>,
     slow_suppressed: u64,
@@ -105,7 +105,7 @@ impl CommitTrace {
     pub fn new(stages: Arc<CommitStages>, slow: Option<Duration>) -> Self {
         Self {
             stages,
-            marks: VecDeque::new(),
+            tracked_appends: VecDeque::new(),
             flushed: 0,
             committed: 0,
             responding: Vec::new(),
@@ -118,16 +118,16 @@ impl CommitTrace {
     /// Records that this iteration appended `batches` batches up to offset `end`. `received` is the
     /// arrival time of the oldest one.
     pub fn on_appended(&mut self, now: Instant, end: Offset, batches: u64, received: Instant) {
-        if self.marks.len() >= MARKS_MAX
-            && self.committed < self.marks.len()
-            && self.flushed < self.marks.len()
-            && let Some(last) = self.marks.back_mut()
+        if self.tracked_appends.len() >= TRACKED_APPENDS_MAX
+            && self.committed < self.tracked_appends.len()
+            && self.flushed < self.tracked_appends.len()
+            && let Some(last) = self.tracked_appends.back_mut()
         {
             last.end = end;
             last.batches += batches;
             return;
         }
-        self.marks.push_back(Mark {
+        self.tracked_appends.push_back(AppendTimestamps {
             end,
             batches,
             received,
@@ -139,7 +139,7 @@ impl CommitTrace {
 
     /// Records that a write group with the given timestamps has flushed the log up to `end`.
     pub fn on_flushed(&mut self, end: Offset, times: GroupTimes) {
-        while let Some(mark) = self.marks.get_mut(self.flushed)
+        while let Some(mark) = self.tracked_appends.get_mut(self.flushed)
             && mark.end <= end
         {
             self.flushed += 1;
@@ -160,7 +160,7 @@ impl CommitTrace {
 
     /// Records the commit of all tracked appends below `high_watermark`.
     pub fn on_committed(&mut self, now: Instant, high_watermark: Offset) {
-        while let Some(mark) = self.marks.get_mut(self.committed)
+        while let Some(mark) = self.tracked_appends.get_mut(self.committed)
             && mark.end <= high_watermark
         {
             self.committed += 1;
@@ -177,7 +177,7 @@ impl CommitTrace {
     /// removes them.
     fn drop_finished(&mut self) {
         while self.flushed > 0 && self.committed > 0 {
-            let Some(mark) = self.marks.pop_front() else {
+            let Some(mark) = self.tracked_appends.pop_front() else {
                 return;
             };
             self.flushed -= 1;
@@ -192,7 +192,7 @@ impl CommitTrace {
     /// Records that this iteration's responses were handed to their connections. Returns a slow
     /// commit to log, at most once per second.
     pub fn on_answered(&mut self, now: Instant) -> Option<SlowCommit> {
-        let mut slowest: Option<Mark> = None;
+        let mut slowest: Option<AppendTimestamps> = None;
         for mark in &self.responding {
             let committed = mark.committed.unwrap_or(now);
             let total = ns(mark.received, now);
@@ -209,7 +209,7 @@ impl CommitTrace {
         self.report_slow(now, slowest?)
     }
 
-    fn report_slow(&mut self, now: Instant, mark: Mark) -> Option<SlowCommit> {
+    fn report_slow(&mut self, now: Instant, mark: AppendTimestamps) -> Option<SlowCommit> {
         let logged_at = self.slow_logged_at;
         if logged_at.is_some_and(|at| now.ms_since(at) < SLOW_LOG_INTERVAL_MS) {
             return None;
@@ -222,13 +222,13 @@ impl CommitTrace {
     /// Discards the appends that await flush or commit. Called when leadership ends or the log is
     /// truncated.
     pub fn clear(&mut self) {
-        self.marks.clear();
+        self.tracked_appends.clear();
         self.flushed = 0;
         self.committed = 0;
     }
 }
 
-impl Mark {
+impl AppendTimestamps {
     /// Builds the report for a slow commit whose response is sent at `now`.
     fn describe(&self, now: Instant, untold: u64) -> SlowCommit {
         let committed = self.committed.unwrap_or(now);
@@ -307,7 +307,7 @@ mod tests {
         trace.on_committed(us(130), Offset(5));
         assert_eq!(trace.on_answered(us(135)), None);
         assert_eq!(sums(&trace), [0, 2, 28, 50, 40, 5, 132, 120]);
-        assert!(trace.marks.is_empty());
+        assert!(trace.tracked_appends.is_empty());
     }
 
     #[test]
@@ -340,7 +340,7 @@ mod tests {
         for end in 1..=5000 {
             trace.on_appended(us(1), Offset(end), 1, us(1));
         }
-        assert_eq!(trace.marks.len(), MARKS_MAX);
+        assert_eq!(trace.tracked_appends.len(), TRACKED_APPENDS_MAX);
         trace.on_committed(us(2), Offset(5000));
         assert_eq!(trace.stages.commit.read().count(), 5000);
     }

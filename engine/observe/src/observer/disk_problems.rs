@@ -10,7 +10,7 @@ const REPORT_EVERY_MS: u64 = 10_000;
 #[derive(Default)]
 pub(super) struct DiskProblems {
     problems: Problems,
-    own: Option<OffsetRange>,
+    local_damage: Option<OffsetRange>,
     next_report: Instant,
 }
 
@@ -27,10 +27,10 @@ impl DiskProblems {
     pub(super) fn watch(&mut self, now: Instant, replica: &Replica, free_bytes: Option<u64>) {
         let raft = replica.raft();
         let own = raft.damaged_records();
-        if own == self.own && now < self.next_report {
+        if own == self.local_damage && now < self.next_report {
             return;
         }
-        self.own = own;
+        self.local_damage = own;
         self.next_report = now.plus_ms(REPORT_EVERY_MS);
         let needed = free_space_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
         let is_filling = free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed);

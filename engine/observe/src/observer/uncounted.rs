@@ -4,16 +4,16 @@
 use quorate_problems::{Problem, ProblemKind, Problems};
 use quorate_raft::{Instant, NodeId, Raft};
 
-const LOOK_EVERY_MS: u64 = 500;
+const CHECK_INTERVAL_MS: u64 = 500;
 
 #[derive(Default)]
-pub(super) struct Uncounted {
+pub(super) struct UncountedVoters {
     problems: Problems,
     reported: Vec<NodeId>,
-    next_look: Instant,
+    next_check: Instant,
 }
 
-impl Uncounted {
+impl UncountedVoters {
     pub(super) fn new(problems: Problems) -> Self {
         Self {
             problems,
@@ -22,10 +22,10 @@ impl Uncounted {
     }
 
     pub(super) fn watch(&mut self, now: Instant, raft: &Raft) {
-        if now < self.next_look {
+        if now < self.next_check {
             return;
         }
-        self.next_look = now.plus_ms(LOOK_EVERY_MS);
+        self.next_check = now.plus_ms(CHECK_INTERVAL_MS);
         let before = std::mem::replace(&mut self.reported, raft.uncounted_voters(now).collect());
         for id in before.into_iter().filter(|id| !self.reported.contains(id)) {
             self.problems.resolve(ProblemKind::Refused, id);

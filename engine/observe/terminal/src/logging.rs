@@ -87,7 +87,7 @@ impl Queue {
         let dropped = self.dropped.swap(0, Ordering::AcqRel);
         let line = Line {
             dropped,
-            bytes: cut(bytes),
+            bytes: truncate_line(bytes),
         };
         match self.lines.push(line) {
             Ok(()) => {
@@ -159,7 +159,7 @@ impl Queue {
 }
 
 /// Copies a line, truncating it with a marker if it exceeds [`LINE_BYTES_MAX`].
-fn cut(bytes: &[u8]) -> Vec<u8> {
+fn truncate_line(bytes: &[u8]) -> Vec<u8> {
     if bytes.len() <= LINE_BYTES_MAX {
         return bytes.to_vec();
     }
@@ -170,7 +170,7 @@ fn cut(bytes: &[u8]) -> Vec<u8> {
 
 /// Escapes the line breaks within a log event, so that untrusted text cannot forge additional
 /// lines.
-fn one_line(event: &[u8]) -> String {
+fn escape_line_breaks(event: &[u8]) -> String {
     let event = String::from_utf8_lossy(event);
     let text = event.strip_suffix('\n').unwrap_or(&event);
     text.replace('\n', "\\n").replace('\r', "\\r") + "\n"
@@ -197,7 +197,7 @@ struct LineWriter;
 
 impl Write for LineWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let line = one_line(bytes);
+        let line = escape_line_breaks(bytes);
         match QUEUE.get() {
             Some(queue) => queue.push(line.as_bytes()),
             None => io::stderr().write_all(line.as_bytes())?,
@@ -293,7 +293,10 @@ mod tests {
 
     #[test]
     fn a_line_break_in_a_name_forges_no_line() {
-        assert_eq!(one_line(b"CN=a\r\nINFO b\n"), "CN=a\\r\\nINFO b\n");
+        assert_eq!(
+            escape_line_breaks(b"CN=a\r\nINFO b\n"),
+            "CN=a\\r\\nINFO b\n"
+        );
     }
 
     #[test]
@@ -334,7 +337,7 @@ mod tests {
 
     #[test]
     fn long_lines_are_cut() {
-        let line = cut(&[b'x'; 100_000]);
+        let line = truncate_line(&[b'x'; 100_000]);
         assert!(line.len() < LINE_BYTES_MAX + 20);
         assert!(line.ends_with(b"(truncated)\n"));
     }

@@ -6,7 +6,7 @@ use std::time::Instant;
 /// A progress reporter that prints at most one line per second, plus one on completion.
 pub struct Meter {
     /// The verb that starts each line, such as "checked".
-    done: &'static str,
+    verb: &'static str,
     is_shown: bool,
     started: Instant,
     printed_at: Instant,
@@ -19,7 +19,7 @@ impl Meter {
     pub fn new(done: &'static str, always: bool) -> Self {
         let started = Instant::now();
         Self {
-            done,
+            verb: done,
             is_shown: always || io::stderr().is_terminal(),
             started,
             printed_at: started,
@@ -34,7 +34,7 @@ impl Meter {
             return;
         }
         self.printed_at = now;
-        let line = progress_line(self.done, bytes, bytes_total, self.elapsed_ms());
+        let line = progress_line(self.verb, bytes, bytes_total, self.elapsed_ms());
         // Standard error may be closed.
         let _ = writeln!(io::stderr(), "{line}");
     }

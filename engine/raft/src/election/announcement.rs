@@ -21,7 +21,7 @@ impl Raft {
         let error = self.take_begin(now, request, stamp, out).err();
         let response = Response::BeginQuorumEpoch(self.epoch_response(error));
         let output = Output::Respond { token, response };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 
     fn take_begin(
@@ -52,8 +52,8 @@ impl Raft {
         {
             return Err(ErrorCode::INVALID_VOTER_KEY);
         }
-        self.on_holders_named(&request.holders, stamp);
-        if !self.learn_holders(now, &request.holders) {
+        self.on_voter_table_received(&request.holders, stamp);
+        if !self.adopt_voter_table(now, &request.holders) {
             // The holders are not durable yet. The leader retries until they are.
             return Err(ErrorCode::REQUEST_TIMED_OUT);
         }
@@ -152,9 +152,9 @@ impl Raft {
         let endpoint = Some(endpoint);
         if self.leader_endpoint != endpoint {
             self.leader_endpoint = endpoint;
-            self.requests.forget_fetches();
+            self.requests.abandon_fetches();
             if let Some(leader_id) = self.leader_id() {
-                self.requests.succeeded(leader_id);
+                self.requests.on_success(leader_id);
             }
         }
     }

@@ -129,11 +129,11 @@ impl Raft {
         let State::Prospective(state) = &self.state else {
             return false;
         };
-        let refuses = |id: NodeId| state.tally.answer(id) == Some(false);
+        let refuses = |id: NodeId| state.tally.vote_of(id) == Some(false);
         let is_early = state.saved_follower.is_some_and(|back| back.is_open(now));
         let has_response = !state.leader_resigned && self.leader_id().is_some_and(refuses);
         (has_response && (is_early || !self.has_abandoned_pre_vote))
-            || (is_early && state.tally.is_lost_without(&self.gone))
+            || (is_early && state.tally.is_lost_without(&self.unreachable_voters))
     }
 
     /// Restores the fetch timer after a failed early pre-vote, and increases the backoff for the

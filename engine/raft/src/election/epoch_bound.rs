@@ -57,7 +57,7 @@ impl Raft {
             .filter(|(_, last)| now.ms_since(*last) < grace_ms);
         let since = lately.map_or(now, |(since, _)| since);
         leader.newer_epoch_seen = Some((since, now));
-        if leader.has_begun && now.ms_since(since) >= grace_ms {
+        if leader.has_appended_leader_change && now.ms_since(since) >= grace_ms {
             let reason = "a replica that is no voter is in a newer epoch";
             self.become_unattached(now, epoch, None, reason, out);
             self.become_prospective(now, reason, out);

@@ -20,7 +20,7 @@ const WAIT_MS: u16 = 100;
 
 /// The base length of each of the two consecutive waits after which a follower considers its leader
 /// silent. Together they outlast one TCP retransmission, which takes 200 ms.
-const STEP_MS: u64 = 125;
+const BASE_WAIT_MS: u64 = 125;
 
 /// The multiple of the longest recent response delay that is added to the failure detector's
 /// timeout.
@@ -57,10 +57,10 @@ impl Delays {
     ///
     /// The wait grows with the leader's recent response delays. Repeated timeouts lengthen it too,
     /// because the delay of a leader that gets replaced is never measured.
-    fn second_step_ms(&self) -> u64 {
+    fn second_wait_ms(&self) -> u64 {
         let [present, before] = self.periods;
         let repeats = (present.silences + before.silences).saturating_sub(1);
-        STEP_MS * (1 + 2 * repeats) + DELAY_FACTOR * present.longest_ms.max(before.longest_ms)
+        BASE_WAIT_MS * (1 + 2 * repeats) + DELAY_FACTOR * present.longest_ms.max(before.longest_ms)
     }
 }
 
@@ -91,7 +91,7 @@ impl Raft {
     }
 
     /// Resets the failure detector after contact with the leader, and records the observed delay.
-    pub(crate) fn end_silence(&mut self, now: Instant) {
+    pub(crate) fn reset_failure_detector(&mut self, now: Instant) {
         if let (State::Follower(follower), Some(delays)) = (&mut self.state, &mut self.delays)
             && let Some(since) = follower.watch.since
         {
@@ -108,7 +108,7 @@ impl Raft {
 
     /// Starts or fires the failure detector's timer, which runs only while a response from the
     /// leader is expected.
-    pub(crate) fn watch_leader(&mut self, now: Instant) {
+    pub(crate) fn poll_failure_detector(&mut self, now: Instant) {
         if self.delays.is_none() || !matches!(self.state, State::Follower(_)) {
             return;
         }
@@ -124,10 +124,10 @@ impl Raft {
         if !is_owed || !watch.is_on {
             watch.deadline = None;
         } else if is_due && !watch.is_overdue {
-            (watch.is_overdue, watch.deadline) = (true, Some(now.plus_ms(delays.second_step_ms())));
+            (watch.is_overdue, watch.deadline) = (true, Some(now.plus_ms(delays.second_wait_ms())));
         } else if is_due || watch.deadline.is_none() {
             (watch.is_overdue, watch.deadline) =
-                (false, Some(now.plus_ms(u64::from(WAIT_MS) + STEP_MS)));
+                (false, Some(now.plus_ms(u64::from(WAIT_MS) + BASE_WAIT_MS)));
             if is_due {
                 delays.at(now).silences += u64::from(!watch.is_silent);
                 watch.is_silent = true;

@@ -18,10 +18,10 @@ pub(crate) struct Election {
     /// input, such as a new epoch and a vote, share one write.
     is_dirty: bool,
     /// The sequence number of the latest completed write.
-    durable: ElectionSeq,
+    durable_seq: ElectionSeq,
     /// Queued responses, each with the write that it waits for. The number of connections bounds
     /// the queue, because each has a limited number of requests in flight.
-    held: VecDeque<(ElectionSeq, RequestToken, Output)>,
+    held_responses: VecDeque<(ElectionSeq, RequestToken, Output)>,
 }
 
 impl Election {
@@ -30,8 +30,8 @@ impl Election {
             current,
             requested: ElectionSeq(0),
             is_dirty: false,
-            durable: ElectionSeq(0),
-            held: VecDeque::new(),
+            durable_seq: ElectionSeq(0),
+            held_responses: VecDeque::new(),
         }
     }
 
@@ -41,7 +41,7 @@ impl Election {
 
     /// Returns whether the current election state is on disk.
     pub(crate) fn is_durable(&self) -> bool {
-        self.durable == self.requested
+        self.durable_seq == self.requested
     }
 
     /// Sets the election state, and schedules a write if it changed.
@@ -58,12 +58,12 @@ impl Election {
         }
         if next != *current {
             self.current = next;
-            self.touch();
+            self.mark_dirty();
         }
     }
 
     /// Schedules a write even if the election state has not changed.
-    pub(crate) fn touch(&mut self) {
+    pub(crate) fn mark_dirty(&mut self) {
         if !self.is_dirty {
             self.is_dirty = true;
             self.requested.0 += 1;
@@ -89,36 +89,45 @@ impl Election {
             "{seq:?} reported, {:?} asked for",
             self.requested
         );
-        self.durable = self.durable.max(seq);
+        self.durable_seq = self.durable_seq.max(seq);
     }
 
     /// Emits a response, or queues it until the election state is durable.
     #[inline(always)]
-    pub(crate) fn answer(&mut self, token: RequestToken, output: Output, out: &mut Outputs) {
+    pub(crate) fn respond_when_durable(
+        &mut self,
+        token: RequestToken,
+        output: Output,
+        out: &mut Outputs,
+    ) {
         if self.is_durable() {
-            assert!(self.held.is_empty(), "an answer would overtake another");
+            assert!(
+                self.held_responses.is_empty(),
+                "an answer would overtake another"
+            );
             out.push(output);
         } else {
-            self.held.push_back((self.requested, token, output));
+            self.held_responses
+                .push_back((self.requested, token, output));
         }
     }
 
     /// Emits the queued responses whose writes have completed.
     pub(crate) fn release(&mut self, out: &mut Outputs) {
-        while let Some((seq, _, _)) = self.held.front()
-            && *seq <= self.durable
-            && let Some((_, _, output)) = self.held.pop_front()
+        while let Some((seq, _, _)) = self.held_responses.front()
+            && *seq <= self.durable_seq
+            && let Some((_, _, output)) = self.held_responses.pop_front()
         {
             out.push(output);
         }
     }
 
-    pub(crate) fn forget(&mut self, token: RequestToken) {
-        self.held.retain(|(_, held, _)| *held != token);
+    pub(crate) fn drop_response(&mut self, token: RequestToken) {
+        self.held_responses.retain(|(_, held, _)| *held != token);
     }
 
     pub(crate) fn is_holding(&self) -> bool {
-        !self.held.is_empty()
+        !self.held_responses.is_empty()
     }
 }
 
@@ -142,11 +151,11 @@ mod tests {
         let mut election = Election::new(ElectionState::default());
         election.set(voted(1, 2));
         election.write(&mut out);
-        election.answer(RequestToken(1), Output::ShutdownComplete, &mut out);
+        election.respond_when_durable(RequestToken(1), Output::ShutdownComplete, &mut out);
         election.set(voted(2, 3));
         election.write(&mut out);
-        election.answer(RequestToken(2), Output::ShutdownComplete, &mut out);
-        election.answer(RequestToken(3), Output::ShutdownComplete, &mut out);
+        election.respond_when_durable(RequestToken(2), Output::ShutdownComplete, &mut out);
+        election.respond_when_durable(RequestToken(3), Output::ShutdownComplete, &mut out);
         assert_eq!(out.len(), 2, "nothing but the two writes");
 
         election.on_persisted(ElectionSeq(1));
@@ -154,7 +163,7 @@ mod tests {
         assert_eq!(out.len(), 3);
         assert!(!election.is_durable() && election.is_holding());
 
-        election.forget(RequestToken(2));
+        election.drop_response(RequestToken(2));
         election.on_persisted(ElectionSeq(2));
         election.release(&mut out);
         assert_eq!(out.len(), 4);

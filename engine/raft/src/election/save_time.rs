@@ -19,17 +19,17 @@ const SAVES_PER_ELECTION: u64 = 4;
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SaveTime {
     /// The write that is being timed, and when it was requested.
-    waiting: Option<(ElectionSeq, Instant)>,
+    timed_write: Option<(ElectionSeq, Instant)>,
     ms: u64,
 }
 
 impl SaveTime {
     pub(crate) fn on_asked(&mut self, now: Instant, seq: ElectionSeq) {
-        self.waiting.get_or_insert((seq, now));
+        self.timed_write.get_or_insert((seq, now));
     }
 
     pub(crate) fn on_saved(&mut self, now: Instant, seq: ElectionSeq) {
-        if let Some((_, asked_at)) = self.waiting.take_if(|(waiting, _)| *waiting <= seq) {
+        if let Some((_, asked_at)) = self.timed_write.take_if(|(waiting, _)| *waiting <= seq) {
             self.ms = now.ms_since(asked_at).max(self.ms - self.ms.div_ceil(4));
         }
     }
@@ -42,7 +42,9 @@ impl Raft {
         if self.is_mutant(Mutant::SlowVotesIgnored) {
             return 0;
         }
-        self.save_time.ms.min(self.config.election_timeout_ms)
+        self.vote_persist_time
+            .ms
+            .min(self.config.election_timeout_ms)
     }
 
     /// Returns the configured election timeout, extended if votes are slow to persist.
@@ -53,7 +55,7 @@ impl Raft {
 
     /// Returns the minimum range of the random backoff after a lost election, which is the time
     /// another candidate needs to win.
-    pub(crate) fn least_pause_ms(&self) -> u64 {
+    pub(crate) fn min_backoff_ms(&self) -> u64 {
         self.save_ms() * SAVES_PER_ELECTION
     }
 

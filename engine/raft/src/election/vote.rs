@@ -36,7 +36,7 @@ impl Raft {
             granted,
         });
         let output = Output::Respond { token, response };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 
     fn decide_vote(
@@ -48,7 +48,7 @@ impl Raft {
         out: &mut Outputs,
     ) -> Result<bool, ErrorCode> {
         let VoteRequest { epoch, replica, .. } = *request;
-        if !is_in_range(request) {
+        if !is_valid_position(request) {
             return Err(ErrorCode::INVALID_REQUEST);
         }
         if epoch < self.epoch() {
@@ -160,7 +160,7 @@ impl Raft {
             if let State::Prospective(_) = self.state {
                 self.requests.clear_backoff(replica.id);
             }
-            self.hurry_after_shorter_log(now);
+            self.campaign_after_shorter_log(now);
             return false;
         }
         let granted = self.may_pre_vote(now);
@@ -210,7 +210,7 @@ impl Raft {
 
 /// Returns whether the log position in a Vote request is valid. The last record must be from an
 /// earlier epoch than the request, or for a pre-vote from the same epoch at most.
-fn is_in_range(request: &VoteRequest) -> bool {
+fn is_valid_position(request: &VoteRequest) -> bool {
     let last = request.last;
     let is_after_log =
         last.epoch < request.epoch || (request.pre_vote && last.epoch == request.epoch);

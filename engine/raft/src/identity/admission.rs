@@ -4,7 +4,7 @@
 use crate::error_code::ErrorCode;
 use crate::identity::stamp::Stamp;
 use crate::identity::{
-    Holder, HolderEntry, Introduction, RefusalReason, are_on_other_disks, names_disk,
+    Holder, Introduction, RefusalReason, VoterProcessEntry, are_on_other_disks, contains_disk_id,
 };
 use crate::message::{FetchSnapshotResponse, Request, Response, VoteResponse};
 use crate::mutant::Mutant;
@@ -87,12 +87,12 @@ impl Raft {
             }
         }
         self.election
-            .answer(token, Output::Respond { token, response }, out);
+            .respond_when_durable(token, Output::Respond { token, response }, out);
     }
 
     /// Checks the identity of a request's sender. If it is refused, returns the reason and the
     /// identity that it claims.
-    pub(crate) fn why_refused(
+    pub(crate) fn refusal_reason(
         &mut self,
         now: Instant,
         sender: Option<&Introduction>,
@@ -108,7 +108,7 @@ impl Raft {
         }
         // A process keeps sending its configured list even after its log defines the voters.
         if let Some(sender) = sender
-            && self.has_other_voters(sender)
+            && self.has_conflicting_voters(sender)
             && !stamp.is_some_and(|stamp| stamp.names_voters)
         {
             return Some((RefusalReason::OtherVoters, sender.replica));
@@ -122,7 +122,7 @@ impl Raft {
         let start = sender
             .filter(|sender| sender.replica == replica)
             .map_or(0, |sender| sender.start);
-        let own = &identities.own;
+        let own = &identities.own_identity;
         if self.voters().get(replica.id).is_none() || !replica.directory_id.is_defined() {
             return None;
         }
@@ -156,8 +156,8 @@ impl Raft {
     /// - The voter id is vacant, meaning that its directory is being replaced.
     fn is_wiped(&self, replica: ReplicaKey, start: u64) -> bool {
         let identities = self.identities.as_ref();
-        let held = identities.and_then(|identities| identities.held.get(&replica.id));
-        let is_wiped = |held: &HolderEntry| {
+        let held = identities.and_then(|identities| identities.voter_processes.get(&replica.id));
+        let is_wiped = |held: &VoterProcessEntry| {
             let is_same = held.holder.directory_id == replica.directory_id;
             held.is_vacant() || is_same && are_on_other_disks(held.holder.start, start)
         };
@@ -175,7 +175,7 @@ impl Raft {
         let replica = sender.replica;
         // Only a real vote or a Fetch served by this leader registers a process as the holder,
         // because copies send other requests to every node.
-        let is_own = replica == self.identities.as_ref()?.own.replica;
+        let is_own = replica == self.identities.as_ref()?.own_identity.replica;
         let counts = match request {
             Request::Vote(vote) => !vote.pre_vote,
             // A copy of the leader never gets beyond its search for a leader.
@@ -211,9 +211,12 @@ impl Raft {
         let identities = self.identities.as_mut().filter(|_| !hears_copies)?;
         let copy = Some((RefusalReason::CopiedDirectory, replica));
         if is_own {
-            return copy.filter(|_| sender.start != identities.own.start);
+            return copy.filter(|_| sender.start != identities.own_identity.start);
         }
-        let known = identities.held.get(&replica.id).map(|held| held.holder);
+        let known = identities
+            .voter_processes
+            .get(&replica.id)
+            .map(|held| held.holder);
         let is_same = known.is_some_and(|known| known.directory_id == replica.directory_id);
         let is_other_start = known.is_some_and(|known| known.start != sender.start);
         if is_same && is_other_start && identities.is_alive(replica.id, now, fetch_timeout_ms) {
@@ -230,7 +233,7 @@ impl Raft {
         }
         identities.on_seen(replica.id, now, Some(&sender.endpoint));
         if !identities.refused.is_empty() {
-            identities.accept(replica, sender.start);
+            identities.clear_refusal(replica, sender.start);
         }
         None
     }
@@ -239,7 +242,7 @@ impl Raft {
     ///
     /// The lists are not compared if either is empty, if the process is an observer in both, or if
     /// the local log defines the voters.
-    pub(crate) fn has_other_voters(&self, process: &Introduction) -> bool {
+    pub(crate) fn has_conflicting_voters(&self, process: &Introduction) -> bool {
         let id = process.replica.id;
         let own = self.voters().voters().iter().map(|voter| voter.key.id);
         let counts = || process.voters.contains(&id) || self.voters().get(id).is_some();
@@ -265,7 +268,10 @@ impl Raft {
         let is_wiped = self.is_wiped(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(replica.id, now, fetch_timeout_ms);
-        let known = identities.held.get(&replica.id).map(|held| held.holder);
+        let known = identities
+            .voter_processes
+            .get(&replica.id)
+            .map(|held| held.holder);
         let is_other = known.is_some_and(|known| known.directory_id != replica.directory_id);
         if (is_other || is_wiped) && !hears_strays {
             return Some(RefusalReason::OtherDirectory);
@@ -302,7 +308,7 @@ impl Raft {
         let is_wiped = self.is_wiped(replica, start);
         let identities = self.identities.as_mut()?;
         let is_alive = identities.is_alive(id, now, fetch_timeout_ms);
-        let known = identities.held.get(&id).map(|held| held.holder);
+        let known = identities.voter_processes.get(&id).map(|held| held.holder);
         match known {
             None => identities.change(id, now, replica.directory_id, start),
             Some(known) if known.directory_id == replica.directory_id && !is_wiped => {
@@ -329,7 +335,7 @@ impl Raft {
         let identities = self.identities.as_mut()?;
         identities.on_seen(id, now, endpoint);
         if !identities.refused.is_empty() {
-            identities.accept(replica, start);
+            identities.clear_refusal(replica, start);
         }
         None
     }
@@ -343,7 +349,9 @@ impl Raft {
     fn replace(&mut self, now: Instant, replica: ReplicaKey, start: u64) -> bool {
         let id = replica.id;
         let identities = self.identities.as_mut();
-        if let Some(held) = identities.and_then(|identities| identities.held.get_mut(&id)) {
+        if let Some(held) =
+            identities.and_then(|identities| identities.voter_processes.get_mut(&id))
+        {
             held.claimed_at = Some(now);
         }
         let Some(voter) = self.voters().get(id).filter(|_| self.may_replace(now, id)) else {
@@ -356,8 +364,8 @@ impl Raft {
         let Some(identities) = &mut self.identities else {
             return false;
         };
-        let held = identities.held.get(&id);
-        if !held.is_some_and(HolderEntry::is_vacant) {
+        let held = identities.voter_processes.get(&id);
+        if !held.is_some_and(VoterProcessEntry::is_vacant) {
             identities.change(id, now, DirectoryId::UNDEFINED, 0);
             leader.voters.insert(id, vacant);
             return false;
@@ -366,7 +374,7 @@ impl Raft {
         let is_stored = identities.stored >= vacant_since
             && leader.voters.iter().all(|(other, progress)| {
                 *other == id
-                    || progress.stored_holders_version >= vacant_since
+                    || progress.stored_voter_table_version >= vacant_since
                     || identities.is_claimed(*other, now)
             });
         if is_stored {
@@ -389,7 +397,8 @@ impl Raft {
         let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
             return false;
         };
-        let (Some(held), Some(high_watermark)) = (identities.held.get(&id), leader.high_watermark)
+        let (Some(held), Some(high_watermark)) =
+            (identities.voter_processes.get(&id), leader.high_watermark)
         else {
             return false;
         };
@@ -422,8 +431,9 @@ impl Raft {
     /// cannot carry that id, and are trusted without it.
     fn may_be_wiped(&self, id: NodeId, is_vote: bool, stamp: Option<&Stamp>) -> bool {
         let identities = self.identities.as_ref();
-        let is_unknown =
-            identities.is_some_and(|known| known.has_lost_holders && !known.held.contains_key(&id));
+        let is_unknown = identities.is_some_and(|known| {
+            known.has_lost_voter_table && !known.voter_processes.contains_key(&id)
+        });
         let lacks_id = |stamp: &Stamp| !stamp.is_older && stamp.history.id == 0;
         is_unknown && (!is_vote || stamp.is_some_and(lacks_id))
     }
@@ -450,16 +460,16 @@ impl Raft {
     /// - The voter is not known to have run this release.
     /// - There are fewer than three voters, or the log defines the voters.
     /// - This replica is waiting to create a new quorum together with all configured voters.
-    pub(crate) fn held_key(&self, id: NodeId) -> Option<ReplicaKey> {
+    pub(crate) fn known_replica_key(&self, id: NodeId) -> Option<ReplicaKey> {
         let Holder {
             directory_id,
             start,
             ..
-        } = self.identities.as_ref()?.held.get(&id)?.holder;
+        } = self.identities.as_ref()?.voter_processes.get(&id)?.holder;
         let is_fixed = !self.has_voters_in_log()
             && self.voters().len() > 2
             && !self.awaits_unanimous_bootstrap();
-        let is_named = is_fixed && names_disk(start) && !self.is_mutant(Mutant::StrayHeard);
+        let is_named = is_fixed && contains_disk_id(start) && !self.is_mutant(Mutant::StrayHeard);
         is_named.then_some(ReplicaKey { id, directory_id })
     }
 
@@ -548,8 +558,11 @@ impl Raft {
         if self.has_voters_in_log() && !is_wiped {
             let are_voters = is_voter && self.is_voter();
             if let Some(identities) = self.identities.as_mut().filter(|_| are_voters) {
-                let known = identities.held.get(&id).map(|held| held.holder.start);
-                if id != identities.own.replica.id && known != Some(responding.start) {
+                let known = identities
+                    .voter_processes
+                    .get(&id)
+                    .map(|held| held.holder.start);
+                if id != identities.own_identity.replica.id && known != Some(responding.start) {
                     identities.change(id, now, directory_id, responding.start);
                 }
             }
@@ -559,10 +572,10 @@ impl Raft {
         let replacement_ms = REPLACEMENT_FETCH_TIMEOUTS * self.config.fetch_timeout_ms;
         let is_pair = self.voters().len() == 2;
         let identities = self.identities.as_mut()?;
-        if id == identities.own.replica.id {
+        if id == identities.own_identity.replica.id {
             return None;
         }
-        match identities.held.get(&id) {
+        match identities.voter_processes.get(&id) {
             Some(held) if held.holder.directory_id != directory_id || is_wiped => {
                 // With two voters, this replica is the only one left, and is trivially in sync.
                 let is_lost = is_pair && now.ms_since(held.seen_at) >= replacement_ms;
@@ -580,14 +593,18 @@ impl Raft {
 
     /// Adopts the leader's table of which process acts as each voter. Returns whether the resulting
     /// local table is already durable.
-    pub(crate) fn learn_holders(&mut self, now: Instant, holders: &[Holder]) -> bool {
+    pub(crate) fn adopt_voter_table(&mut self, now: Instant, holders: &[Holder]) -> bool {
         let Some(identities) = &mut self.identities else {
             return true;
         };
         for holder in holders {
             let is_voter = self.voters.current().get(holder.id).is_some();
-            let known = identities.held.get(&holder.id).map(|held| held.holder);
-            if is_voter && holder.id != identities.own.replica.id && known != Some(*holder) {
+            let known = identities
+                .voter_processes
+                .get(&holder.id)
+                .map(|held| held.holder);
+            if is_voter && holder.id != identities.own_identity.replica.id && known != Some(*holder)
+            {
                 identities.change(holder.id, now, holder.directory_id, holder.start);
             }
         }
@@ -596,7 +613,7 @@ impl Raft {
 
     /// Returns the table of which process acts as each voter, as the leader sends it to the other
     /// voters. It includes the leader's own entry.
-    pub(crate) fn announced_holders(&self) -> Vec<Holder> {
+    pub(crate) fn announced_voter_table(&self) -> Vec<Holder> {
         let own = self.introduction().map(|own| Holder {
             id: own.replica.id,
             directory_id: own.replica.directory_id,
@@ -607,18 +624,18 @@ impl Raft {
 
     /// Records that the leader is sending `voter` the given version of its table of which process
     /// acts as each voter.
-    pub(crate) fn on_holders_sent(&mut self, voter: NodeId, version: u64) {
+    pub(crate) fn on_voter_table_sent(&mut self, voter: NodeId, version: u64) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.voters.get_mut(&voter)
         {
-            progress.sent_holders_version = version;
+            progress.sent_voter_table_version = version;
         }
     }
 
     /// Records contact with the leader, which confirms that the local table of which process acts
     /// as each voter is up to date. Does nothing on an observer, because only voters receive that
     /// table.
-    pub(crate) fn on_holders_confirmed(&mut self, now: Instant) {
+    pub(crate) fn on_voter_table_confirmed(&mut self, now: Instant) {
         let is_voter = self.is_voter();
         if let Some(identities) = self.identities.as_mut().filter(|_| is_voter) {
             identities.confirmed_at = Some(now);
@@ -635,7 +652,7 @@ impl Raft {
     /// Records when, and with which last log epoch, this replica became leader. The silence of
     /// other voters is measured from this time.
     pub(crate) fn on_leads(&mut self, now: Instant) {
-        self.history.elected_after = self.log.last_epoch();
+        self.history.last_epoch_at_election = self.log.last_epoch();
         if self.voters().len() > 1 {
             self.join_epoch();
         }
@@ -650,8 +667,8 @@ impl Raft {
     pub(crate) fn on_voter_left(&mut self, id: NodeId) {
         if let Some(identities) = &mut self.identities {
             let latest = identities.latest;
-            if let Some(held) = identities.held.get_mut(&id) {
-                held.left_at = Some(latest.max(held.seen_at));
+            if let Some(held) = identities.voter_processes.get_mut(&id) {
+                held.disconnected_at = Some(latest.max(held.seen_at));
             }
         }
     }

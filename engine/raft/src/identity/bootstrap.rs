@@ -83,7 +83,7 @@ pub(crate) struct Bootstrap {
     /// for contact from an existing quorum before it creates one.
     has_new_addresses: bool,
     /// The checksum of the configured voters; never 0.
-    list: u32,
+    voter_list_checksum: u32,
     /// The time of each peer's last message, and the voter list checksum that it carried.
     peer_lists: BTreeMap<NodeId, (Instant, u32)>,
     /// The data directory id of each voter that has voted for this replica during bootstrap.
@@ -98,7 +98,7 @@ impl Bootstrap {
             phase: Phase::load(rule, &StoredHistory::default()),
             is_joiner: false,
             name: None,
-            list: checksum(listed),
+            voter_list_checksum: checksum(listed),
             peer_lists: BTreeMap::new(),
             voted: BTreeMap::new(),
         }
@@ -204,11 +204,12 @@ impl Raft {
             State::Prospective(_) | State::Candidate(_) | State::Leader(_)
         ) {
             assert!(
-                !self.is_unmarked(),
+                !self.must_store_unadmitted_marker(),
                 "an election began before the bootstrap marker was durable"
             );
         }
-        let has_begun = matches!(&self.state, State::Leader(leader) if leader.has_begun);
+        let has_begun =
+            matches!(&self.state, State::Leader(leader) if leader.has_appended_leader_change);
         if has_begun && self.gap() == Gap::Settled {
             assert!(
                 !self.awaits_unanimous_bootstrap(),
@@ -222,7 +223,7 @@ impl Raft {
     ///
     /// If the node restarted before that write, the directory would look as if an operator had
     /// formatted it. So the node starts no election until then.
-    pub(crate) fn is_unmarked(&self) -> bool {
+    pub(crate) fn must_store_unadmitted_marker(&self) -> bool {
         self.bootstrap.has_unadmitted_marker()
             && self.history.is_active()
             && !self.history.written().is_newcomer
@@ -233,8 +234,10 @@ impl Raft {
     ///
     /// This applies to a node that formats its own data directory, while its log is empty or holds
     /// only a restored backup.
-    pub(crate) fn listens_first(&self) -> bool {
-        self.bootstrap.is_self_formatting() && self.is_at_origin() && !self.has_voters_in_log()
+    pub(crate) fn must_listen_for_quorum(&self) -> bool {
+        self.bootstrap.is_self_formatting()
+            && self.has_no_own_records()
+            && !self.has_voters_in_log()
     }
 
     /// Returns whether this node's data directory has yet to be accepted as a member of a quorum.
@@ -285,18 +288,18 @@ impl Raft {
         if !self.is_voter() {
             self.bootstrap.apply(Event::QuorumSeen);
         }
-        if self.listens_first() {
+        if self.must_listen_for_quorum() {
             self.bootstrap.apply(Event::EmptyStart);
             self.bootstrap.is_joiner |= !self.is_voter();
             self.state = self.restored_state(now);
         }
-        self.note_lost_joined_epoch();
+        self.recover_joined_epoch();
     }
 
     /// Returns the first election deadline after startup. A bootstrapping voter normally waits for
     /// a fetch timeout, within which an existing leader would contact it.
     pub(crate) fn first_election_deadline(&mut self, now: Instant) -> Instant {
-        if !self.listens_first() {
+        if !self.must_listen_for_quorum() {
             return self.random_election_deadline(now);
         }
         if self.bootstrap.has_new_addresses && self.other_voters().all(|id| id > self.local_id()) {
@@ -312,7 +315,7 @@ impl Raft {
     /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
     pub(crate) fn bootstrap_list(&self) -> u32 {
         match self.awaits_unanimous_bootstrap() {
-            true => self.bootstrap.list,
+            true => self.bootstrap.voter_list_checksum,
             false => 0,
         }
     }
@@ -324,7 +327,7 @@ impl Raft {
     /// backup. Surviving nodes of the original quorum must not block the restore.
     #[inline]
     pub(crate) fn on_peer_stamp(&mut self, now: Instant, id: NodeId, stamp: Option<Stamp>) {
-        let may_bootstrap = self.listens_first() || self.awaits_unanimous_bootstrap();
+        let may_bootstrap = self.must_listen_for_quorum() || self.awaits_unanimous_bootstrap();
         if !may_bootstrap || matches!(self.state, State::Leader(_)) {
             return;
         }
@@ -359,7 +362,8 @@ impl Raft {
     #[must_use]
     pub fn awaits_existing_quorum(&self) -> bool {
         let is_alone = self.is_only_voter() && !self.has_voters_in_log();
-        self.knows_of_quorum() && (self.listens_first() || self.is_unadmitted() || is_alone)
+        self.knows_of_quorum()
+            && (self.must_listen_for_quorum() || self.is_unadmitted() || is_alone)
             || self.is_behind_restored_quorum()
     }
 
@@ -384,7 +388,7 @@ impl Raft {
                         .entry(*id)
                         .and_modify(|why| *why = Awaited::NotFounding)
                 }
-                list if list == self.bootstrap.list => _ = awaited.remove(id),
+                list if list == self.bootstrap.voter_list_checksum => _ = awaited.remove(id),
                 _ => _ = awaited.insert(*id, Awaited::OtherList),
             }
         }
@@ -454,15 +458,15 @@ impl Raft {
         let list = stamp.map_or(0, |stamp| stamp.founding_list);
         if list != 0 && self.has_voters_in_log() {
             match &mut self.state {
-                State::Prospective(state) => state.tally.doubt(from),
-                State::Candidate(state) => state.tally.doubt(from),
+                State::Prospective(state) => state.tally.count_only_if_unanimous(from),
+                State::Candidate(state) => state.tally.count_only_if_unanimous(from),
                 _ => unreachable!("a vote without a request"),
             }
         }
         if self.bootstrap.rule != Founding::All || !self.is_unadmitted() {
             return true;
         }
-        let voter = self.process_behind(from).map(|process| process.replica);
+        let voter = self.process_at_address(from).map(|process| process.replica);
         let agrees = list != 0 && list == self.bootstrap_list();
         let Some(voter) = voter.filter(|voter| agrees && voter.id == from) else {
             return false;
@@ -501,7 +505,7 @@ impl Raft {
                 leader.voters.insert(key.id, Progress::new(*key));
             }
         }
-        self.append_voters(now, self.located(voters), None, &[], out);
+        self.append_voters(now, self.with_current_addresses(voters), None, &[], out);
     }
 
     /// Returns the leader state and the offset of the record that lists the initial voters. Returns
@@ -549,7 +553,7 @@ impl Raft {
 
     /// Checks whether the leader lists this directory as a voter. With static voters, this is how a
     /// directory joins an existing quorum.
-    pub(crate) fn on_holders_named(&mut self, holders: &[Holder], stamp: Option<&Stamp>) {
+    pub(crate) fn on_voter_table_received(&mut self, holders: &[Holder], stamp: Option<&Stamp>) {
         let local = self.config.local;
         let is_own = |one: &Holder| (one.id, one.directory_id) == (local.id, local.directory_id);
         let has_fixed_voters = !stamp.is_some_and(|stamp| stamp.names_voters);
@@ -566,7 +570,7 @@ impl Raft {
         }
         let has_formed_quorum = self.bootstrap.rule == Founding::Majority
             && self.bootstrap.phase.is_forming()
-            && !self.listens_first()
+            && !self.must_listen_for_quorum()
             && end > self.log.start();
         !has_formed_quorum && self.voters.record_before(end).is_none()
     }

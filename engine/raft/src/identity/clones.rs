@@ -34,7 +34,7 @@ const SUSPECTS_MAX: usize = 32;
 
 /// A process that has a voter's directory id, but was not the accepted process when it was heard.
 #[derive(Debug)]
-pub(crate) struct Suspect {
+pub(crate) struct SuspectedClone {
     replica: ReplicaKey,
     start: u64,
     first_heard_at: Instant,
@@ -56,20 +56,20 @@ impl Introduction {
 impl Identities {
     /// Returns the start id of the process that is accepted for the directory of `replica`.
     fn accepted_start(&self, replica: ReplicaKey) -> Option<u64> {
-        let holder = self.held.get(&replica.id)?.holder;
+        let holder = self.voter_processes.get(&replica.id)?.holder;
         (holder.directory_id == replica.directory_id && holder.start != 0).then_some(holder.start)
     }
 
     /// Returns the time at which a process was proven to be a clone, if it was.
     pub(crate) fn clone_since(&self, replica: ReplicaKey, start: u64) -> Option<Instant> {
-        let mut suspects = self.suspects.iter();
+        let mut suspects = self.suspected_clones.iter();
         let suspect = suspects.find(|one| one.replica == replica && one.start == start)?;
         suspect.proven_at
     }
 
     /// Ends the suspicion against a process that has become the accepted one.
     pub(crate) fn clear_suspect(&mut self, replica: ReplicaKey, start: u64) {
-        self.suspects
+        self.suspected_clones
             .retain(|one| one.replica != replica || one.start != start);
     }
 }
@@ -90,7 +90,7 @@ impl Raft {
     }
 
     /// Schedules a probe of the accepted process, if `process` is another one of its directory.
-    pub(crate) fn suspect(&mut self, now: Instant, process: &Introduction) {
+    pub(crate) fn probe_if_possible_clone(&mut self, now: Instant, process: &Introduction) {
         let Introduction { replica, start, .. } = *process;
         if self.is_mutant(Mutant::CopyHeard) {
             return;
@@ -103,15 +103,15 @@ impl Raft {
         if !identities.accepted_start(replica).is_some_and(is_second) {
             return;
         }
-        let suspects = &mut identities.suspects;
-        let is_known = |one: &&mut Suspect| one.replica == replica && one.start == start;
+        let suspects = &mut identities.suspected_clones;
+        let is_known = |one: &&mut SuspectedClone| one.replica == replica && one.start == start;
         if let Some(known) = suspects.iter_mut().find(is_known) {
             known.heard_at = now;
             return;
         }
         suspects.sort_by_key(|one| core::cmp::Reverse(one.heard_at));
         suspects.truncate(SUSPECTS_MAX - 1);
-        suspects.push(Suspect {
+        suspects.push(SuspectedClone {
             replica,
             start,
             first_heard_at: now,
@@ -120,13 +120,16 @@ impl Raft {
         });
         // An ordinary restart is usually accepted before the next round, and then costs no probe.
         if self.address_of(replica.id) != Some(&process.endpoint) {
-            self.hurry_discovery(now);
+            self.probe_early(now);
         }
     }
 
     /// Returns the addresses of the voters that may have a clone.
     pub(crate) fn addresses_of_originals(&self, now: Instant) -> Vec<Endpoint> {
-        let suspects = self.identities.iter().flat_map(|known| &known.suspects);
+        let suspects = self
+            .identities
+            .iter()
+            .flat_map(|known| &known.suspected_clones);
         suspects
             .filter(|one| one.proven_at.is_none())
             .filter(|one| now.ms_since(one.heard_at) < self.config.fetch_timeout_ms)
@@ -144,7 +147,7 @@ impl Raft {
         if let Some(identities) = &mut self.identities
             && identities.accepted_start(process.replica) == Some(process.start)
         {
-            for suspect in &mut identities.suspects {
+            for suspect in &mut identities.suspected_clones {
                 if suspect.replica == process.replica && suspect.first_heard_at < asked_at {
                     suspect.proven_at.get_or_insert(now);
                 }
@@ -157,8 +160,11 @@ impl Raft {
         let (State::Leader(leader), Some(identities)) = (&self.state, &self.identities) else {
             return false;
         };
-        if process.shares_directory_with(identities.own.replica, identities.own.start) {
-            return process.start != identities.own.start;
+        if process.shares_directory_with(
+            identities.own_identity.replica,
+            identities.own_identity.start,
+        ) {
+            return process.start != identities.own_identity.start;
         }
         let progress = leader.voters.get(&process.replica.id);
         let accepted = identities.accepted_start(process.replica);

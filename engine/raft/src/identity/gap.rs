@@ -75,7 +75,7 @@ impl Raft {
     #[doc(hidden)]
     pub fn know_wall_clock(&mut self, now: Instant, wall_ms: i64) {
         let is_first = self.history.wall_clock.replace((now, wall_ms)).is_none();
-        if is_first && self.is_only_voter() && !self.listens_first() {
+        if is_first && self.is_only_voter() && !self.must_listen_for_quorum() {
             self.schedule_election(now, 0);
         }
     }
@@ -90,7 +90,7 @@ impl Raft {
     ///
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
-    pub(crate) fn stamped_clock_s(&self) -> i64 {
+    pub(crate) fn clock_for_peers_s(&self) -> i64 {
         let clock = self.history.wall_clock.filter(|_| self.gap() == Gap::Open);
         clock.map_or(0, |(_, wall_ms)| wall_ms / 1_000)
     }
@@ -104,7 +104,9 @@ impl Raft {
         let knows_clock = self.history.wall_clock.is_some();
         let first = self.history.origin_epoch();
         match self.gap() {
-            Gap::Settled => knows_clock || start_of_epoch(first).is_none() || !self.is_at_origin(),
+            Gap::Settled => {
+                knows_clock || start_of_epoch(first).is_none() || !self.has_no_own_records()
+            }
             Gap::Open => knows_clock,
             Gap::Agreed => false,
         }
@@ -134,7 +136,7 @@ impl Raft {
     /// The log's new start offset is derived from a wall-clock second, and that second must be over
     /// first. Every voter enforces the wait, so one wrong clock cannot shorten it.
     pub(crate) fn ms_until_first_election(&self, now: Instant) -> u64 {
-        let is_first = self.gap() == Gap::Settled && self.is_at_origin();
+        let is_first = self.gap() == Gap::Settled && self.has_no_own_records();
         let wall_ms = self.wall_ms(now).filter(|_| is_first);
         wall_ms.map_or(0, |ms| ms_until_after(self.history.origin_epoch(), ms))
     }
@@ -162,7 +164,7 @@ impl Raft {
 
     /// Finalizes the offset at which a log restored from a backup continues. Called once a majority
     /// has flushed a record of this leader.
-    pub(crate) fn on_first_record_safe(&mut self) {
+    pub(crate) fn finalize_restore_offset(&mut self) {
         let origin = self.history.origin_epoch();
         let mut epochs = self.log.epochs().iter().map(|start| start.epoch);
         let first = epochs.find(|epoch| *epoch > origin);
@@ -197,7 +199,7 @@ impl Raft {
     #[cold]
     fn check_peer_with_open_gap(&mut self, from: NodeId, stamp: &Stamp, out: &mut Outputs) -> bool {
         if stamp.gap == Gap::Open {
-            let agrees = stamp.clock_s.abs_diff(self.stamped_clock_s()) <= CLOCK_TOLERANCE_S
+            let agrees = stamp.clock_s.abs_diff(self.clock_for_peers_s()) <= CLOCK_TOLERANCE_S
                 || self.is_mutant(Mutant::GapOfAnyClock);
             if !agrees {
                 self.conflict(OTHER_CLOCK, Some(from), out);
@@ -221,7 +223,7 @@ impl Raft {
     /// The offset gap is the range of offsets that a log skips after it is restored from a backup,
     /// so that the offsets of lost records are never reused.
     #[inline(never)]
-    pub(crate) fn follow_gap(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn sync_elections_with_gap(&mut self, now: Instant, out: &mut Outputs) {
         let first = self.history.origin_epoch();
         if self.gap() != Gap::Agreed {
             return;
@@ -284,6 +286,9 @@ impl Raft {
     /// records. Always `false` for a sole voter.
     pub(crate) fn is_behind_restored_quorum(&self) -> bool {
         let first = self.history.origin_epoch();
-        first > Epoch(0) && self.is_at_origin() && self.history().id != 0 && !self.is_only_voter()
+        first > Epoch(0)
+            && self.has_no_own_records()
+            && self.history().id != 0
+            && !self.is_only_voter()
     }
 }

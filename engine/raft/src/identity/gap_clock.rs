@@ -12,7 +12,7 @@
 use crate::types::{Epoch, Offset, OffsetAndEpoch};
 
 /// The start of 2026, in seconds since 1970.
-const FIRST_SECOND: i64 = 1_767_225_600;
+const CLOCK_ORIGIN_UNIX_S: i64 = 1_767_225_600;
 
 /// The epoch at which a log starts if it is restored at the start of 2026. Each later second adds
 /// one. Restores with an explicit `--offset-gap` use lower epochs.
@@ -33,7 +33,7 @@ const OFFSETS_PER_SECOND: i64 = 4_000_000;
 
 /// The number of seconds by which the time implied by a backup's last epoch and offset may be ahead
 /// of the wall clock before the clock is considered wrong.
-const LEAD_MAX: i64 = 10;
+const CLOCK_LEAD_MAX_S: i64 = 10;
 
 /// The number of epochs that a restore skips if the wall clock is behind the time implied by the
 /// backup's last epoch and offset. This equals a trillion offsets.
@@ -45,7 +45,7 @@ const FALLBACK_EPOCHS: i64 = 250_000;
 const FALLBACK_PERIOD: i64 = 1_000_000;
 
 fn epoch_at(wall_ms: i64) -> i64 {
-    FIRST_EPOCH + wall_ms.div_euclid(1_000) - FIRST_SECOND
+    FIRST_EPOCH + wall_ms.div_euclid(1_000) - CLOCK_ORIGIN_UNIX_S
 }
 
 /// Returns the log start position for a clock-derived epoch, or `None` if the epoch is outside the
@@ -72,7 +72,7 @@ pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoc
     let (used, clock) = (used.max(FIRST_EPOCH - 1), epoch_at(wall_ms));
     let epoch = if clock > used {
         clock
-    } else if clock + LEAD_MAX > used {
+    } else if clock + CLOCK_LEAD_MAX_S > used {
         used + 1
     } else {
         used + FALLBACK_EPOCHS + wall_ms.div_euclid(1_000).rem_euclid(FALLBACK_PERIOD)
@@ -89,7 +89,7 @@ pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoc
 #[must_use]
 pub fn ms_until_after(epoch: Epoch, wall_ms: i64) -> u64 {
     let lead = i64::from(epoch.0) - epoch_at(wall_ms);
-    let is_near = start_of_epoch(epoch).is_some() && (0..=LEAD_MAX + 1).contains(&lead);
+    let is_near = start_of_epoch(epoch).is_some() && (0..=CLOCK_LEAD_MAX_S + 1).contains(&lead);
     let left_ms = (lead + 1) * 1_000 - wall_ms.rem_euclid(1_000);
     if is_near { left_ms.unsigned_abs() } else { 0 }
 }
@@ -98,7 +98,7 @@ pub fn ms_until_after(epoch: Epoch, wall_ms: i64) -> u64 {
 mod tests {
     use super::*;
 
-    const NOW_MS: i64 = (FIRST_SECOND + 30_000_000) * 1_000 + 400;
+    const NOW_MS: i64 = (CLOCK_ORIGIN_UNIX_S + 30_000_000) * 1_000 + 400;
     const BACKUP: OffsetAndEpoch = OffsetAndEpoch {
         offset: Offset(5_000),
         epoch: Epoch(7),
@@ -124,7 +124,13 @@ mod tests {
         let ahead = OffsetAndEpoch::new(Offset(restored.offset.0 + 9), Epoch(130_000_003));
         let explicit = OffsetAndEpoch::new(Offset(5_000_000_000_000_000), Epoch(500_000));
         for end in [BACKUP, restored, ahead, explicit] {
-            for wall_ms in [-50_000, 0, FIRST_SECOND * 1_000, NOW_MS - 60_000, NOW_MS] {
+            for wall_ms in [
+                -50_000,
+                0,
+                CLOCK_ORIGIN_UNIX_S * 1_000,
+                NOW_MS - 60_000,
+                NOW_MS,
+            ] {
                 let start = start_by_clock(end, wall_ms).unwrap();
                 assert!(start.offset > end.offset && start.epoch > end.epoch);
                 assert!(ms_until_after(start.epoch, wall_ms) <= 12_000);

@@ -141,7 +141,7 @@ pub(crate) struct History {
     written: StoredHistory,
     writing: Option<HistoryWrite>,
     /// The earliest time for the next non-urgent write, or for any write after a failure.
-    pause_ends: Instant,
+    next_write_at: Instant,
     has_failed: bool,
     /// Whether the leader's latest Fetch response said that it is about to choose the history id.
     ///
@@ -159,7 +159,7 @@ pub(crate) struct History {
     /// Whether this replica has led other voters since startup.
     has_led_others: bool,
     /// Epoch of the last record when this replica was last elected.
-    pub(crate) elected_after: Epoch,
+    pub(crate) last_epoch_at_election: Epoch,
     /// Epoch and checksum of the batch at offset 0.
     first_batch: Option<(Epoch, u32)>,
     /// The time of day in ms since 1970, and when it was read.
@@ -176,7 +176,7 @@ impl History {
     ///
     /// The history id is a random id that all replicas of one log share, and that tells it apart
     /// from unrelated logs.
-    pub(crate) fn announced(&self) -> HistoryId {
+    pub(crate) fn announced_id(&self) -> HistoryId {
         match self.has_unstored_id {
             true => self.written.history,
             false => self.current.history,
@@ -233,9 +233,13 @@ impl Raft {
         if stored == StoredHistory::default() && self.began_under_older_release() && has_appends {
             self.history.current.committed = Offset(1);
         }
-        self.formats.stored = log_version;
-        let is_new = self.is_starting_history() || self.is_at_origin();
-        if self.is_only_voter() && is_new && !self.listens_first() && self.history.lacks_id() {
+        self.formats.stored_version = log_version;
+        let is_new = self.is_starting_history() || self.has_no_own_records();
+        if self.is_only_voter()
+            && is_new
+            && !self.must_listen_for_quorum()
+            && self.history.lacks_id()
+        {
             self.history.has_started_history = true;
             self.generate_id();
         }
@@ -268,7 +272,7 @@ impl Raft {
     pub(crate) fn landmarks(&self) -> Landmarks {
         let is_set = |epoch: &Epoch| *epoch > Epoch(0);
         if self.history.current.history.is_known() {
-            let is_alone = self.is_only_voter() && !self.is_only_voter_of_the_past();
+            let is_alone = self.is_only_voter() && !self.is_sole_voter_in_stale_set();
             let record = self.voters.record().filter(|_| is_alone);
             return Landmarks {
                 origin_epoch: Some(self.history.current.origin_epoch).filter(is_set),
@@ -291,7 +295,7 @@ impl Raft {
     }
 
     /// Returns whether the log is empty or has no records beyond a restored backup.
-    pub(crate) fn is_at_origin(&self) -> bool {
+    pub(crate) fn has_no_own_records(&self) -> bool {
         self.log.last_epoch() <= self.history.origin_epoch()
     }
 
@@ -326,7 +330,7 @@ impl Raft {
     /// Call this before executing the first output. A failed write is requested again later.
     #[doc(hidden)]
     pub fn store_first_history(&mut self, now: Instant, store: impl FnOnce(&HistoryWrite) -> bool) {
-        if (self.history.has_unstored_id || self.is_unmarked())
+        if (self.history.has_unstored_id || self.must_store_unadmitted_marker())
             && let Some(write) = self.next_history_write(now)
         {
             self.on_history_written(now, store(&write));
@@ -337,7 +341,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn history(&self) -> HistoryId {
-        self.history.announced()
+        self.history.announced_id()
     }
 
     /// Returns the offset below which all records are known to be committed. Unlike the high
@@ -354,7 +358,7 @@ impl Raft {
     pub(crate) fn is_starting_history(&self) -> bool {
         let history = &self.history;
         let is_founder = matches!(self.state, State::Leader(_))
-            && history.elected_after <= history.current.origin_epoch;
+            && history.last_epoch_at_election <= history.current.origin_epoch;
         history.has_unstored_id || history.lacks_id() && is_founder
     }
 
@@ -396,7 +400,7 @@ impl Raft {
                 return;
             }
             // Observers may know an id that all voters have lost. They need time to find a leader.
-            let has_waited = now.ms_since(leader.since) >= self.config.fetch_timeout_ms;
+            let has_waited = now.ms_since(leader.leading_since) >= self.config.fetch_timeout_ms;
             let all_lack_it = leader.voters.values().all(surely_lacks_id);
             if !all_lack_it || !has_waited {
                 return;
@@ -409,7 +413,7 @@ impl Raft {
     /// Returns whether this replica appears to be the only voter, but only according to a voter set
     /// from before it joined the quorum. That outdated set refers to this node with an earlier
     /// disk.
-    pub(crate) fn is_only_voter_of_the_past(&self) -> bool {
+    pub(crate) fn is_sole_voter_in_stale_set(&self) -> bool {
         let joined = self.history.current.joined_epoch;
         let is_past = match self.has_voters_in_log() {
             true => self.log.last_epoch() < joined,
@@ -438,7 +442,7 @@ impl Raft {
     /// Recovers `joined_epoch` for a first leader that crashed before storing it. Otherwise its log
     /// would later appear to come from an older release, and would be exempt from the quorum name
     /// check.
-    pub(crate) fn note_lost_joined_epoch(&mut self) {
+    pub(crate) fn recover_joined_epoch(&mut self) {
         let first = self.log.epochs().first().map(|first| first.epoch);
         let has_others = !self.is_only_voter();
         let stored = &mut self.history.current;
@@ -460,7 +464,7 @@ impl Raft {
         let History {
             current, written, ..
         } = &self.history;
-        match self.listens_first() {
+        match self.must_listen_for_quorum() {
             true => self.history_to_store().join_state() == written.join_state(),
             false => current.joined_epoch == written.joined_epoch,
         }
@@ -528,7 +532,7 @@ impl Raft {
             || self.commits_second_voter(write.content.committed);
         match is_urgent && !self.history.has_failed {
             true => Some(Instant(0)),
-            false => Some(self.history.pause_ends),
+            false => Some(self.history.next_write_at),
         }
     }
 
@@ -575,14 +579,14 @@ impl Raft {
     pub fn on_history_written(&mut self, now: Instant, has_succeeded: bool) {
         let history = &mut self.history;
         let write = history.writing.take().expect("a write is in flight");
-        history.pause_ends = now.plus_ms(WRITE_INTERVAL_MS);
+        history.next_write_at = now.plus_ms(WRITE_INTERVAL_MS);
         history.has_failed = !has_succeeded;
         if has_succeeded {
             history.written = write.content;
             history.current.committed = write.content.committed;
             self.bootstrap.on_written(&write.content);
             history.has_unstored_id &= write.content.history != history.current.history;
-            self.formats.stored = write.log_version.unwrap_or(self.formats.stored);
+            self.formats.stored_version = write.log_version.unwrap_or(self.formats.stored_version);
         }
     }
 }

@@ -22,7 +22,7 @@ impl Raft {
     /// epoch is 0 if the record precedes the log start.
     pub(crate) fn committed_voters_position(&self) -> Option<OffsetAndEpoch> {
         // An observer may be ahead of a sole voter that was rolled back on purpose.
-        if matches!(self.state, State::Leader(_)) || !self.voters.has_local() {
+        if matches!(self.state, State::Leader(_)) || !self.voters.is_local_voter() {
             return None;
         }
         let committed = self.known_committed().max(self.log.start());

@@ -130,7 +130,7 @@ pub struct Landmarks {
 impl Landmarks {
     /// Returns whether `other` must belong to an unrelated log. A related log cannot end before the
     /// restore point, or have a committed voter change that the sole voter lacks.
-    fn exclude(self, other: Self) -> bool {
+    fn proves_unrelated(self, other: Self) -> bool {
         let (epochs, offsets) = (
             self.origin_epoch.zip(other.last_epoch),
             self.alone_since.zip(other.several_since),
@@ -183,8 +183,8 @@ impl Stamp {
             || starts.is_some_and(|(own, its)| own != its)
             || self.names.contradict(other.names)
             || firsts.is_some_and(|(own, its)| own.contradicts(its))
-            || self.landmarks.exclude(other.landmarks)
-            || other.landmarks.exclude(self.landmarks)
+            || self.landmarks.proves_unrelated(other.landmarks)
+            || other.landmarks.proves_unrelated(self.landmarks)
     }
 }
 
@@ -237,13 +237,13 @@ impl Raft {
             return Some(Stamp::of_older_release(readable_version));
         }
         self.history.is_active().then(|| Stamp {
-            history: self.history.announced(),
+            history: self.history.announced_id(),
             is_founding: self.is_starting_history(),
             first_batch: self.first_batch(),
             landmarks: self.landmarks(),
             is_older: false,
             readable_version: self.formats.readable,
-            stored_version: self.formats.stored,
+            stored_version: self.formats.stored_version,
             wanted_version: self.wanted_version(),
             locates_retries: true,
             committed_voters: self.committed_voters_position(),
@@ -252,7 +252,7 @@ impl Raft {
             founding_list: self.bootstrap_list(),
             names: self.names(),
             gap: self.gap(),
-            clock_s: self.stamped_clock_s(),
+            clock_s: self.clock_for_peers_s(),
         })
     }
 
@@ -301,7 +301,7 @@ impl Raft {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
         }
-        self.accept(id, endpoint);
+        self.clear_rejection(id, endpoint);
         if !self.check_peer_gap(id, stamp, out) {
             self.refuse_request(token, request, RefusalReason::OtherVoters, out);
             return self.settle(now, out);
@@ -419,7 +419,7 @@ impl Raft {
         mismatch: Mismatch,
         out: &mut Outputs,
     ) {
-        let (id, endpoint) = match self.process_behind(peer) {
+        let (id, endpoint) = match self.process_at_address(peer) {
             Some(process) => (process.replica.id, Some(process.endpoint.clone())),
             None => (peer, None),
         };
@@ -456,7 +456,7 @@ impl Raft {
     }
 
     /// Clears an earlier rejection of a process, which may have been reformatted or upgraded since.
-    fn accept(&mut self, id: NodeId, endpoint: Option<&Endpoint>) {
+    fn clear_rejection(&mut self, id: NodeId, endpoint: Option<&Endpoint>) {
         self.rejected.retain(|known| {
             let is_elsewhere = known.endpoint.is_some() && known.endpoint.as_ref() != endpoint;
             // Only a leader's responses show whether it lacks committed records.

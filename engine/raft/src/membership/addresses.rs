@@ -21,11 +21,11 @@ use alloc::vec::Vec;
 
 /// The maximum number of advertised addresses being verified at once. Further ones are ignored
 /// until they are advertised again.
-const CLAIMS_MAX: usize = 64;
+const UNVERIFIED_ADDRESSES_MAX: usize = 64;
 
 /// The result of probing an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum ProbeResult {
     /// No node of this quorum responded.
     Nobody,
     /// A node responded without identifying itself, as Kafka nodes do.
@@ -37,7 +37,7 @@ pub(crate) enum Found {
 
 /// A new address that a process advertises for itself, and that this replica does not use yet.
 #[derive(Debug)]
-struct Claim {
+struct AddressClaim {
     replica: ReplicaKey,
     /// The id of the advertising process's current run, or 0 if unknown.
     start: u64,
@@ -47,26 +47,26 @@ struct Claim {
     /// completes.
     is_reached: Option<bool>,
     /// Whether a probe confirmed that no other process of this replica runs at the old address.
-    is_alone: bool,
+    is_old_address_vacant: bool,
 }
 
 /// A verified voter address that differs from the one in the voter set.
 #[derive(Debug)]
-struct Move {
+struct AddressChange {
     replica: ReplicaKey,
     /// The address that the voter set listed when the voter's new address was verified. The new
     /// address is forgotten when the listed one changes.
-    listed: Endpoint,
+    listed_address: Endpoint,
     endpoint: Endpoint,
 }
 
 /// The voter addresses learned at runtime, in addition to those in the log and the configuration.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
-    claims: Vec<Claim>,
+    claims: Vec<AddressClaim>,
     /// The verified new addresses of voters. They apply before they are logged, because there is no
     /// leader if all voters move at once.
-    moves: BTreeMap<NodeId, Move>,
+    moves: BTreeMap<NodeId, AddressChange>,
 }
 
 impl Raft {
@@ -75,7 +75,9 @@ impl Raft {
     #[must_use]
     pub fn address_of(&self, id: NodeId) -> Option<&Endpoint> {
         let voter = self.voters().get(id)?;
-        let holds = |one: &&Move| voter.key.matches(one.replica) && one.listed == voter.endpoint;
+        let holds = |one: &&AddressChange| {
+            voter.key.matches(one.replica) && one.listed_address == voter.endpoint
+        };
         let moved = self.addresses.moves.get(&id).filter(holds);
         let endpoint = moved.map_or(&voter.endpoint, |moved| &moved.endpoint);
         endpoint.is_known().then_some(endpoint)
@@ -85,7 +87,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn located_voters(&self) -> VoterSet {
-        self.located(self.voters().voters().to_vec())
+        self.with_current_addresses(self.voters().voters().to_vec())
     }
 
     /// Returns the replicas that could not be reached at their advertised addresses.
@@ -97,10 +99,10 @@ impl Raft {
     }
 
     /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
-    pub(crate) fn located(&self, mut voters: Vec<Voter>) -> VoterSet {
+    pub(crate) fn with_current_addresses(&self, mut voters: Vec<Voter>) -> VoterSet {
         for voter in voters.iter_mut().filter(|_| self.checks_addresses()) {
             let in_use = match voter.key.id == self.local_id() {
-                true => Some(self.reached_own_address()),
+                true => Some(self.verified_own_address()),
                 false => self.address_of(voter.key.id),
             };
             if let Some(endpoint) = in_use {
@@ -120,14 +122,14 @@ impl Raft {
     /// may reach it where it cannot reach itself.
     pub(crate) fn own_address(&self) -> &Endpoint {
         match self.voters().len() > 1 {
-            true => self.reached_own_address(),
+            true => self.verified_own_address(),
             false => &self.config.local_endpoint,
         }
     }
 
     /// Returns the local address to write to the log. It is verified even for a sole voter, because
     /// it stays in the log when voters are added.
-    fn reached_own_address(&self) -> &Endpoint {
+    fn verified_own_address(&self) -> &Endpoint {
         let in_use = self.address_of(self.local_id());
         let in_use = in_use.filter(|_| self.checks_addresses());
         in_use.unwrap_or(&self.config.local_endpoint)
@@ -156,9 +158,11 @@ impl Raft {
         let (State::Leader(leader), true) = (&self.state, self.has_voters_in_log()) else {
             return None;
         };
-        let own = (self.config.local, self.reached_own_address());
+        let own = (self.config.local, self.verified_own_address());
         let moves = self.addresses.moves.values().filter(|moved| {
-            let advertised = leader.known(moved.replica).map(|known| &known.endpoint);
+            let advertised = leader
+                .replica_progress(moved.replica)
+                .map(|known| &known.endpoint);
             advertised.and_then(Option::as_ref) == Some(&moved.endpoint)
                 && self.address_of(moved.replica.id) == Some(&moved.endpoint)
         });
@@ -173,7 +177,7 @@ impl Raft {
     }
 
     /// Returns whether the voter's endpoint is verified, and so may be written to the log.
-    pub(crate) fn is_reached_at(&self, voter: &Voter) -> bool {
+    pub(crate) fn is_verified_at(&self, voter: &Voter) -> bool {
         if !self.checks_addresses() {
             return true;
         }
@@ -190,12 +194,14 @@ impl Raft {
     /// Returns whether the voter's endpoint is verified. If not, a leader starts to verify it.
     #[doc(hidden)]
     pub fn check_address(&mut self, now: Instant, voter: &Voter) -> bool {
-        let is_reached = self.is_reached_at(voter);
+        let is_reached = self.is_verified_at(voter);
         let is_in_use = self.address_of(voter.key.id) == Some(&voter.endpoint);
         if let State::Leader(leader) = &self.state
             && !(is_reached && is_in_use)
         {
-            let start = leader.known(voter.key).map_or(0, |known| known.start);
+            let start = leader
+                .replica_progress(voter.key)
+                .map_or(0, |known| known.start);
             self.claim(now, voter.key, start, &voter.endpoint);
         }
         is_reached
@@ -218,34 +224,37 @@ impl Raft {
             }
         };
         if is_news {
-            self.suspect(now, process);
+            self.probe_if_possible_clone(now, process);
             self.claim(now, replica, process.start, &process.endpoint);
         }
     }
 
     fn claim(&mut self, now: Instant, replica: ReplicaKey, start: u64, endpoint: &Endpoint) {
         let claims = &mut self.addresses.claims;
-        let is_it = |claim: &&mut Claim| {
+        let is_it = |claim: &&mut AddressClaim| {
             (claim.replica, claim.start, &claim.endpoint) == (replica, start, endpoint)
         };
         if let Some(known) = claims.iter_mut().find(is_it) {
             known.heard_at = now;
-        } else if claims.len() < CLAIMS_MAX && endpoint.is_known() && self.identities.is_some() {
-            claims.push(Claim {
+        } else if claims.len() < UNVERIFIED_ADDRESSES_MAX
+            && endpoint.is_known()
+            && self.identities.is_some()
+        {
+            claims.push(AddressClaim {
                 replica,
                 start,
                 endpoint: endpoint.clone(),
                 heard_at: now,
                 is_reached: None,
-                is_alone: false,
+                is_old_address_vacant: false,
             });
-            self.hurry_discovery(now);
+            self.probe_early(now);
         }
     }
 
     /// Returns how long an address that a node reported for itself or for another voter is
     /// remembered, unless it is reported again.
-    pub(crate) fn address_memory_ms(&self) -> u64 {
+    pub(crate) fn address_ttl_ms(&self) -> u64 {
         self.config.fetch_timeout_ms + 2 * self.config.request_timeout_ms
     }
 
@@ -253,11 +262,11 @@ impl Raft {
     /// replica's own.
     pub(crate) fn addresses_to_check(&mut self, now: Instant) -> Vec<Endpoint> {
         let own = self.config.local_endpoint.clone();
-        if self.is_voter() && *self.reached_own_address() != own {
+        if self.is_voter() && *self.verified_own_address() != own {
             let start = self.introduction().map_or(0, |process| process.start);
             self.claim(now, self.config.local, start, &own);
         }
-        let memory_ms = self.address_memory_ms();
+        let memory_ms = self.address_ttl_ms();
         let mut claims = core::mem::take(&mut self.addresses.claims);
         claims.retain(|claim| now.ms_since(claim.heard_at) < memory_ms && !self.is_in_use(claim));
         let mut wanted = Vec::new();
@@ -274,20 +283,25 @@ impl Raft {
         wanted
     }
 
-    fn is_in_use(&self, claim: &Claim) -> bool {
+    fn is_in_use(&self, claim: &AddressClaim) -> bool {
         self.voters().contains(claim.replica)
             && self.address_of(claim.replica.id) == Some(&claim.endpoint)
     }
 
     /// Applies the result of probing `endpoint` to the addresses that await verification.
-    pub(crate) fn on_found(&mut self, now: Instant, endpoint: &Endpoint, found: Found) {
+    pub(crate) fn on_probe_result(
+        &mut self,
+        now: Instant,
+        endpoint: &Endpoint,
+        found: ProbeResult,
+    ) {
         for mut claim in core::mem::take(&mut self.addresses.claims) {
             if claim.endpoint == *endpoint {
-                let is_it = found == Found::Process(claim.replica, claim.start)
-                    || found == Found::Unnamed && claim.start == 0;
-                claim.is_reached = Some(is_it && !self.is_only_local(&claim));
+                let is_it = found == ProbeResult::Process(claim.replica, claim.start)
+                    || found == ProbeResult::Unnamed && claim.start == 0;
+                claim.is_reached = Some(is_it && !self.advertises_only_loopback(&claim));
             } else if self.address_of(claim.replica.id) == Some(endpoint) {
-                claim.is_alone = !matches!(found, Found::Process(replica, start)
+                claim.is_old_address_vacant = !matches!(found, ProbeResult::Process(replica, start)
                     if replica == claim.replica && start != claim.start);
             }
             if claim.is_reached == Some(true) && self.may_move(now, &claim) {
@@ -300,7 +314,7 @@ impl Raft {
 
     /// Returns whether this replica advertises a loopback address that voters on other machines
     /// cannot reach.
-    fn is_only_local(&self, claim: &Claim) -> bool {
+    fn advertises_only_loopback(&self, claim: &AddressClaim) -> bool {
         let is_loopback = |endpoint: &Endpoint| {
             matches!(&*endpoint.host, "localhost" | "::1") || endpoint.host.starts_with("127.")
         };
@@ -313,9 +327,10 @@ impl Raft {
 
     /// Returns whether the process that advertises a new address is already accepted as the voter
     /// that it claims to be.
-    fn is_accepted(&self, claim: &Claim) -> bool {
+    fn is_accepted(&self, claim: &AddressClaim) -> bool {
         let identities = self.identities.as_ref();
-        let held = identities.and_then(|identities| identities.held.get(&claim.replica.id));
+        let held =
+            identities.and_then(|identities| identities.voter_processes.get(&claim.replica.id));
         let process = (claim.replica.directory_id, claim.start);
         claim.replica == self.config.local
             || held.is_some_and(|held| (held.holder.directory_id, held.holder.start) == process)
@@ -326,7 +341,7 @@ impl Raft {
     /// It is accepted if it is already known to be that voter, or if the voter has no address yet.
     /// Otherwise it must have the voter's directory id, and the previous process must be gone,
     /// because the directory could be a copy.
-    fn may_move(&self, now: Instant, claim: &Claim) -> bool {
+    fn may_move(&self, now: Instant, claim: &AddressClaim) -> bool {
         let ReplicaKey { id, directory_id } = claim.replica;
         let (Some(identities), true) = (&self.identities, self.voters().contains(claim.replica))
         else {
@@ -335,27 +350,27 @@ impl Raft {
         if self.address_of(id).is_none() || self.is_accepted(claim) {
             return true;
         }
-        let held = identities.held.get(&id);
+        let held = identities.voter_processes.get(&id);
         let has_directory = self.has_voters_in_log()
             || held.is_some_and(|held| held.holder.directory_id == directory_id);
         has_directory
-            && claim.is_alone
+            && claim.is_old_address_vacant
             && !self.is_proven_clone(claim.replica, claim.start)
             && !identities.is_alive(id, now, self.config.fetch_timeout_ms)
             && !self.is_mutant(Mutant::MovedVotersLost)
     }
 
-    fn move_voter(&mut self, claim: Claim) {
+    fn move_voter(&mut self, claim: AddressClaim) {
         let id = claim.replica.id;
-        let Some(listed) = self.voters().get(id).map(|voter| voter.endpoint.clone()) else {
+        let Some(listed_address) = self.voters().get(id).map(|voter| voter.endpoint.clone()) else {
             return;
         };
         if self.leader_id() == Some(id) && self.leader_endpoint.is_some() {
             self.on_leader_endpoint(claim.endpoint.clone());
         }
-        let moved = Move {
+        let moved = AddressChange {
             replica: claim.replica,
-            listed,
+            listed_address,
             endpoint: claim.endpoint,
         };
         let voters = self.voters.current();

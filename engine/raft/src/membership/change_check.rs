@@ -21,7 +21,7 @@ pub(crate) struct RequiredResponses {
     /// The replicas of which a majority must respond.
     pub(crate) majority_of: Vec<ReplicaKey>,
     /// The replicas that must all respond.
-    pub(crate) each_of: Vec<ReplicaKey>,
+    pub(crate) mandatory_replicas: Vec<ReplicaKey>,
     /// The observers that must be contacted, with their addresses.
     pub(crate) observers: Vec<Voter>,
     /// Whether the change is an automatic reassignment step, for which no client is waiting.
@@ -38,7 +38,7 @@ impl RequiredResponses {
             .filter(|one| !before.contains(one.key));
         Self {
             majority_of: after.voters().iter().map(|voter| voter.key).collect(),
-            each_of: added.clone().map(|voter| voter.key).collect(),
+            mandatory_replicas: added.clone().map(|voter| voter.key).collect(),
             observers: added.cloned().collect(),
             is_step: false,
         }
@@ -150,7 +150,8 @@ impl Raft {
         let has_responded = |key: &ReplicaKey| self.has_responded(*key, check.round);
         let voters = &check.needs.majority_of;
         let responded = voters.iter().filter(|key| has_responded(key)).count();
-        if responded > voters.len() / 2 && check.needs.each_of.iter().all(has_responded) {
+        if responded > voters.len() / 2 && check.needs.mandatory_replicas.iter().all(has_responded)
+        {
             return Ok(());
         }
         if let State::Leader(leader) = &mut self.state {
@@ -160,7 +161,7 @@ impl Raft {
     }
 
     fn missing(&self, needs: &RequiredResponses, round: Round) -> Vec<NodeId> {
-        let asked = needs.majority_of.iter().chain(&needs.each_of);
+        let asked = needs.majority_of.iter().chain(&needs.mandatory_replicas);
         let missing = asked.filter(|key| !self.has_responded(**key, round));
         missing.map(|key| key.id).collect()
     }

@@ -14,7 +14,7 @@
 use crate::error_code::ErrorCode;
 use crate::identity::Introduction;
 use crate::identity::stamp::Stamp;
-use crate::membership::addresses::Found;
+use crate::membership::addresses::ProbeResult;
 use crate::message::{FetchRequest, LeaderInfo, Request};
 use crate::mutant::Mutant;
 use crate::output::Outputs;
@@ -57,8 +57,8 @@ struct Probe {
 pub(crate) struct Discovery {
     probes: Vec<Probe>,
     /// Voter addresses reported by other nodes, each with the time of the last report.
-    hints: Vec<(Endpoint, Instant)>,
-    pub(crate) leader_heard_at: Instant,
+    address_hints: Vec<(Endpoint, Instant)>,
+    pub(crate) leader_contact_at: Instant,
     round_at: Instant,
     /// The next time to check whether probes are needed, or `None` if discovery is off.
     pub(crate) due_at: Option<Instant>,
@@ -66,13 +66,13 @@ pub(crate) struct Discovery {
 
 impl Raft {
     pub(crate) fn start_discovery(&mut self, now: Instant) {
-        self.discovery.leader_heard_at = now;
+        self.discovery.leader_contact_at = now;
         self.discovery.due_at = Some(now.plus_ms(1));
     }
 
     /// Schedules the next round of probes early. Rounds stay one retry backoff apart, so that new
     /// addresses cannot cause a busy loop.
-    pub(crate) fn hurry_discovery(&mut self, now: Instant) {
+    pub(crate) fn probe_early(&mut self, now: Instant) {
         let discovery = &mut self.discovery;
         let earliest = discovery.round_at.plus_ms(self.config.retry_backoff_ms);
         let soon = earliest.max(now.plus_ms(1));
@@ -87,12 +87,12 @@ impl Raft {
             return;
         }
         let is_news = self.address_of(id) != Some(&endpoint);
-        let hints = &mut self.discovery.hints;
+        let hints = &mut self.discovery.address_hints;
         if let Some(known) = hints.iter_mut().find(|known| known.0 == endpoint) {
             known.1 = now;
         } else if is_news && hints.len() < HINTS_MAX {
             hints.push((endpoint, now));
-            self.hurry_discovery(now);
+            self.probe_early(now);
         }
     }
 
@@ -107,8 +107,8 @@ impl Raft {
     }
 
     /// Returns whether this replica has had no contact with a leader for a fetch timeout.
-    fn misses_leader(&self, now: Instant) -> bool {
-        let silent_ms = now.ms_since(self.discovery.leader_heard_at);
+    fn has_lost_leader_contact(&self, now: Instant) -> bool {
+        let silent_ms = now.ms_since(self.discovery.leader_contact_at);
         !matches!(self.state, State::Leader(_)) && silent_ms >= self.config.fetch_timeout_ms
     }
 
@@ -119,11 +119,11 @@ impl Raft {
             return;
         }
         if let State::Leader(_) = self.state {
-            self.discovery.leader_heard_at = now;
+            self.discovery.leader_contact_at = now;
         }
         self.end_overdue_probes(now);
-        let memory_ms = self.address_memory_ms();
-        let hints = &mut self.discovery.hints;
+        let memory_ms = self.address_ttl_ms();
+        let hints = &mut self.discovery.address_hints;
         hints.retain(|(_, at)| now.ms_since(*at) < memory_ms);
         let mut wanted = self.addresses_to_check(now);
         wanted.extend(self.addresses_of_originals(now));
@@ -135,7 +135,7 @@ impl Raft {
         }
         let discovery = &mut self.discovery;
         let silent_at = discovery
-            .leader_heard_at
+            .leader_contact_at
             .plus_ms(self.config.fetch_timeout_ms);
         let mut due_at = now.plus_ms(self.config.election_timeout_ms.max(1));
         if silent_at > now {
@@ -148,14 +148,18 @@ impl Raft {
         let is_off = self.is_mutant(Mutant::MovedVotersLost)
             || self.is_mutant(Mutant::ObserverWaitsForEver) && !self.is_voter();
         let lacks_address = self.other_voters().any(|id| self.address_of(id).is_none());
-        lacks_address || self.misses_leader(now) && !is_off
+        lacks_address || self.has_lost_leader_contact(now) && !is_off
     }
 
     /// Returns all known addresses of other nodes.
     fn known_addresses(&self) -> impl Iterator<Item = Endpoint> {
         let servers = self.config.bootstrap.iter().map(|peer| &peer.endpoint);
         let voters = self.other_voters().filter_map(|id| self.address_of(id));
-        let hints = self.discovery.hints.iter().map(|(endpoint, _)| endpoint);
+        let hints = self
+            .discovery
+            .address_hints
+            .iter()
+            .map(|(endpoint, _)| endpoint);
         // A self-formatting node also uses its configured voters as bootstrap servers.
         let listed = self.config.voters.voters().iter().map(|one| &one.endpoint);
         let listed = listed.filter(|one| one.is_known() && self.bootstrap.is_self_formatting());
@@ -227,7 +231,7 @@ impl Raft {
 
     /// Records the identity of a probed process. It is used only after the response shows that the
     /// process belongs to this quorum.
-    pub(crate) fn on_probe_introduced(&mut self, peer: NodeId, process: &Introduction) {
+    pub(crate) fn on_probe_identity(&mut self, peer: NodeId, process: &Introduction) {
         if let Some(probe) = self.probe_of(peer) {
             probe.process = Some(process.clone());
         }
@@ -237,7 +241,7 @@ impl Raft {
         if let Some(probe) = self.probe_of(peer) {
             probe.is_pending = false;
             let endpoint = probe.endpoint.clone();
-            self.on_found(now, &endpoint, Found::Nobody);
+            self.on_probe_result(now, &endpoint, ProbeResult::Nobody);
         }
     }
 
@@ -273,13 +277,14 @@ impl Raft {
             }
             self.on_process_alive(now, process, sent_at);
         }
-        let found = process.as_ref().map_or(Found::Unnamed, |process| {
+        let found = process.as_ref().map_or(ProbeResult::Unnamed, |process| {
             self.note_address(now, process);
-            Found::Process(process.replica, process.start)
+            ProbeResult::Process(process.replica, process.start)
         });
-        self.on_found(now, &endpoint, found);
+        self.on_probe_result(now, &endpoint, found);
         // Verifying an address must not depose a working leader.
-        let is_heeded = self.misses_leader(now) || matches!(self.state, State::Unattached(_));
+        let is_heeded =
+            self.has_lost_leader_contact(now) || matches!(self.state, State::Unattached(_));
         let Some(leader_id) = info.leader_id.filter(|_| is_heeded) else {
             return;
         };

@@ -48,9 +48,9 @@ pub(crate) struct Formats {
     ///
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
-    pub(crate) stored: u8,
+    pub(crate) stored_version: u8,
     /// The highest log format version that a leader has asked this replica to persist.
-    wanted: u8,
+    requested_version: u8,
     /// The log format version that the records in the log require, as set by `know_log_version`.
     of_records: u8,
     /// The highest log version that a peer of this quorum has reported as persisted.
@@ -64,8 +64,8 @@ impl Default for Formats {
     fn default() -> Self {
         Self {
             readable: LOG_VERSION_MAX,
-            stored: 0,
-            wanted: 0,
+            stored_version: 0,
+            requested_version: 0,
             of_records: 0,
             of_peers: 0,
         }
@@ -89,7 +89,7 @@ impl Raft {
         if self.version_in_use() >= version {
             return Ok(());
         }
-        self.pass_format_gate(now, version, &[], out)
+        self.negotiate_log_version(now, version, &[], out)
             .map_err(VoterChangeError::Unsupported)
     }
 
@@ -131,7 +131,7 @@ impl Raft {
     #[doc(hidden)]
     #[must_use]
     pub fn may_have_switched_to(&self, version: u8) -> bool {
-        self.formats.stored.max(self.formats.of_peers) >= version
+        self.formats.stored_version.max(self.formats.of_peers) >= version
     }
 
     /// Sets the log version that the records in the log require.
@@ -149,7 +149,7 @@ impl Raft {
     ///
     /// # Errors
     /// Returns the voters that the leader is still waiting for.
-    pub(crate) fn pass_format_gate(
+    pub(crate) fn negotiate_log_version(
         &mut self,
         now: Instant,
         version: u8,
@@ -183,8 +183,8 @@ impl Raft {
         let too_old = leader.observers.active(now).filter(is_too_old);
         let too_old: Vec<NodeId> = too_old.map(|observer| observer.key.id).collect();
         let mut waiting = voters_without(&|stamp| stamp.stored_version >= version);
-        self.formats.wanted = self.formats.wanted.max(version);
-        if self.formats.stored < version {
+        self.formats.requested_version = self.formats.requested_version.max(version);
+        if self.formats.stored_version < version {
             waiting.push(self.local_id());
         }
         if !waiting.is_empty() {
@@ -204,7 +204,7 @@ impl Raft {
     /// read it.
     pub(crate) fn wanted_version(&self) -> u8 {
         match self.state {
-            State::Leader(_) => self.formats.wanted,
+            State::Leader(_) => self.formats.requested_version,
             _ => 0,
         }
     }
@@ -214,8 +214,11 @@ impl Raft {
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
     pub(crate) fn on_version_wanted(&mut self, version: u8) {
-        if version > self.formats.wanted && version <= self.formats.readable && self.is_voter() {
-            self.formats.wanted = version;
+        if version > self.formats.requested_version
+            && version <= self.formats.readable
+            && self.is_voter()
+        {
+            self.formats.requested_version = version;
         }
     }
 
@@ -226,7 +229,7 @@ impl Raft {
     /// quorum.
     pub(crate) fn may_voters_have_changed(&self) -> bool {
         self.has_voters_in_log()
-            || self.formats.stored >= VOTERS_IN_LOG
+            || self.formats.stored_version >= VOTERS_IN_LOG
             || self.awaits_existing_quorum()
     }
 
@@ -248,8 +251,12 @@ impl Raft {
     pub(crate) fn unstored_version(&self) -> Option<u8> {
         // The log writer stores the version before a record that names the voters.
         let own = self.version_in_use() * u8::from(!self.has_voters_in_log());
-        let wanted = self.formats.wanted.max(own).max(self.formats.of_records);
-        (wanted > self.formats.stored).then_some(wanted)
+        let wanted = self
+            .formats
+            .requested_version
+            .max(own)
+            .max(self.formats.of_records);
+        (wanted > self.formats.stored_version).then_some(wanted)
     }
 
     /// Returns a mismatch if the peer's release is too old to read this log.

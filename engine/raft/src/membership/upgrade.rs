@@ -54,7 +54,7 @@ impl Raft {
         if self.voters().len() - absent.len() < self.voters().majority() {
             return Err(VoterChangeError::NoMajority);
         }
-        let gate = self.pass_format_gate(now, VOTERS_IN_LOG, &absent, out);
+        let gate = self.negotiate_log_version(now, VOTERS_IN_LOG, &absent, out);
         gate.map_err(VoterChangeError::Unsupported)?;
         let State::Leader(leader) = &self.state else {
             return Err(VoterChangeError::NotLeader(self.leader_info()));
@@ -79,7 +79,7 @@ impl Raft {
         if !unsupported.is_empty() && !self.is_mutant(Mutant::UpgradeWithoutDirectory) {
             return Err(VoterChangeError::Unsupported(unsupported));
         }
-        self.move_voters_to_log(now, self.located(voters), out)
+        self.move_voters_to_log(now, self.with_current_addresses(voters), out)
     }
 
     /// Moves the voter set into the log. `voters` must list the configured voters with their
@@ -122,7 +122,7 @@ impl Raft {
         let is_silent = |id: &NodeId| {
             let voter = leader.voters.get(id);
             voter.is_some_and(|voter| !voter.has_fetched_within(now, timeout_ms))
-                && now.ms_since(leader.since) >= timeout_ms
+                && now.ms_since(leader.leading_since) >= timeout_ms
         };
         ids.iter().copied().filter(is_silent).collect()
     }

@@ -41,7 +41,7 @@ pub(crate) struct Voters {
     records: Vec<VotersRecord>,
     local: ReplicaKey,
     /// Whether this replica is a current voter. Cached because each commit checks it many times.
-    has_local: bool,
+    is_local_voter: bool,
     /// The first offset of the latest records that list one voter. It outlasts those records,
     /// which a change of address supersedes.
     alone_since: Option<Offset>,
@@ -59,7 +59,7 @@ impl Voters {
             configured,
             records,
             local,
-            has_local: false,
+            is_local_voter: false,
             alone_since: None,
         };
         voters.update_cache();
@@ -67,7 +67,7 @@ impl Voters {
     }
 
     fn update_cache(&mut self) {
-        self.has_local = self.current().contains(self.local);
+        self.is_local_voter = self.current().contains(self.local);
         // After a restart, the first record may come from a snapshot, with others missing after it.
         let consecutive = &self.records[usize::from(self.records.len() > 1)..];
         let newest_first = consecutive.iter().rev();
@@ -77,8 +77,8 @@ impl Voters {
     }
 
     /// Returns whether this replica is in the current voter set.
-    pub(crate) fn has_local(&self) -> bool {
-        self.has_local
+    pub(crate) fn is_local_voter(&self) -> bool {
+        self.is_local_voter
     }
 
     /// Returns the voter set in effect.

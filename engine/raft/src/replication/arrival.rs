@@ -30,7 +30,7 @@ pub(crate) struct Arrival {
 impl Arrival {
     /// Counts newly transferred bytes, and returns `true` each time a measurement window reaches
     /// the minimum rate. Bytes that arrive after the window has expired only start a new window.
-    fn take(&mut self, now: Instant, bytes: usize, config: &Config) -> bool {
+    fn record_bytes(&mut self, now: Instant, bytes: usize, config: &Config) -> bool {
         let measure_ms = config.fetch_timeout_ms.min(config.request_timeout_ms) / MEASURES;
         let is_late = now.ms_since(self.since) > measure_ms;
         if is_late {
@@ -51,16 +51,16 @@ impl Raft {
     /// sufficient rate, this extends the timeouts that wait for the response.
     pub fn on_response_arriving(&mut self, now: Instant, from: NodeId, bytes: usize) {
         if self.leader_id() == Some(from) {
-            self.end_silence(now);
-            self.watch_leader(now);
+            self.reset_failure_detector(now);
+            self.poll_failure_detector(now);
         }
-        if !self.arriving.take(now, bytes, &self.config) {
+        if !self.receive_rate.record_bytes(now, bytes, &self.config) {
             return;
         }
         let is_awaited = self.requests.extend_fetch(now, from) | self.extend_session(now, from);
         if is_awaited && self.leader_id() == Some(from) {
             self.on_leader_contact(now);
-            self.on_holders_confirmed(now);
+            self.on_voter_table_confirmed(now);
         }
     }
 
@@ -79,7 +79,7 @@ impl Raft {
         let Some((&id, voter)) = receiving else {
             return;
         };
-        if voter.leaving.take(now, bytes, &self.config) {
+        if voter.send_rate.record_bytes(now, bytes, &self.config) {
             self.on_voter_contact(now, id);
             self.on_voter_receives(now, id);
         }
@@ -107,7 +107,7 @@ mod tests {
         let mut arrival = Arrival::default();
         let times = (10_000..20_000).step_by(usize::try_from(pause_ms).unwrap());
         times
-            .filter(|at| arrival.take(ms(*at), bytes, &config))
+            .filter(|at| arrival.record_bytes(ms(*at), bytes, &config))
             .count()
     }
 

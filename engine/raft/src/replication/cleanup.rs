@@ -25,7 +25,7 @@ impl Raft {
             _ => None,
         };
         let voters = voters.into_iter().flatten();
-        voters.filter_map(|voter| voter.cleanup)
+        voters.filter_map(|voter| voter.cleanup_report)
     }
 
     /// Returns the voters that keep this leader from knowing that retention ends at `removed_end`
@@ -40,7 +40,9 @@ impl Raft {
         };
         let (mut unknown, mut behind) = (Vec::new(), Vec::new());
         for voter in leader.voters.values() {
-            let reported = voter.cleanup.and_then(|(_, report)| report.removed_end);
+            let reported = voter
+                .cleanup_report
+                .and_then(|(_, report)| report.removed_end);
             if voter.last_fetch.is_none() || reported == Some(CleanupReport::REMOVING) {
                 unknown.push(voter.key.id);
             } else if reported.is_some_and(|end| end < removed_end) {

@@ -63,7 +63,7 @@ impl Progress {
     fn has_responded_in(&self, round: Round) -> bool {
         // Kafka nodes, which send no start id, may queue a Fetch before the previous response
         // arrives.
-        let has_fetched_again = self.start != 0 && self.heard_at > Some(round.began);
+        let has_fetched_again = self.start != 0 && self.last_contact_at > Some(round.began);
         self.accepted_round >= round.number || self.end > Some(round.log_end) || has_fetched_again
     }
 
@@ -71,8 +71,8 @@ impl Progress {
     ///
     /// BeginQuorumEpoch aborts a pre-vote. A disconnected replica is skipped, so that a stream of
     /// reads cannot keep it from electing another leader.
-    fn may_be_asked(&self) -> bool {
-        self.last_fetch.is_some() && !self.has_left
+    fn may_request_confirmation(&self) -> bool {
+        self.last_fetch.is_some() && !self.is_disconnected
     }
 }
 
@@ -135,7 +135,7 @@ impl Raft {
             && let Some(round) = self.begin_round(now)
         {
             let key = ReplicaKey::new(id, DirectoryId::UNDEFINED);
-            self.ask(now, Voter { key, endpoint }, round, out);
+            self.send_confirmation_request(now, Voter { key, endpoint }, round, out);
         }
     }
 
@@ -174,7 +174,7 @@ impl Raft {
         let observers = &mut leader.rounds.observers;
         observers.retain(|(_, round)| now.ms_since(round.began) < timeout_ms);
         while let Some(replica) = self.next_to_ask(round) {
-            self.ask(now, replica, round, out);
+            self.send_confirmation_request(now, replica, round, out);
         }
     }
 
@@ -183,7 +183,7 @@ impl Raft {
             return None;
         };
         let is_free = |progress: &Progress| {
-            progress.may_be_asked() && self.requests.is_ready(progress.key.id)
+            progress.may_request_confirmation() && self.requests.is_ready(progress.key.id)
         };
         // Observers go first, because one may share its node id with a voter that never responds.
         let observer = leader.rounds.observers.iter().find(|(observer, round)| {
@@ -201,14 +201,20 @@ impl Raft {
 
     /// Sends a leadership confirmation request to `replica`. It includes the directory id, so a
     /// wiped node at the same address rejects it.
-    fn ask(&mut self, now: Instant, replica: Voter, round: Round, out: &mut Outputs) {
+    fn send_confirmation_request(
+        &mut self,
+        now: Instant,
+        replica: Voter,
+        round: Round,
+        out: &mut Outputs,
+    ) {
         let Voter { key, endpoint } = replica;
         // The request doubles as an announcement, because continuous reads leave no free slot for a
         // separate one.
         let mut holders = Vec::new();
         if self.voters().contains(key) {
-            self.on_holders_sent(key.id, self.holders_version());
-            holders = self.announced_holders();
+            self.on_voter_table_sent(key.id, self.holders_version());
+            holders = self.announced_voter_table();
         }
         let request = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
             voter: Some(key),

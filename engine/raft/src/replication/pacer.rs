@@ -10,7 +10,7 @@
 use crate::types::Instant;
 
 /// How long clients count as active after an append.
-const BUSY_MS: u64 = 50;
+const CLIENT_ACTIVE_MS: u64 = 50;
 
 /// The maximum budget that the rate limiter accumulates. It lets a distant replica receive a round
 /// trip's worth of bytes in one response.
@@ -54,7 +54,7 @@ impl Pacer {
             // Work done while clients were idle is not charged.
             (self.budget, self.at) = (0, now);
         }
-        self.busy_until = now.plus_ms(BUSY_MS);
+        self.busy_until = now.plus_ms(CLIENT_ACTIVE_MS);
         self.earn(bytes.saturating_mul(self.times_appended).cast_signed());
     }
 

@@ -48,7 +48,7 @@ pub(crate) struct FollowerSession {
     /// flush must free a slot for the Fetch that acknowledges it.
     depth: usize,
     /// The number of responses received in this session.
-    answers: u64,
+    response_count: u64,
     /// The outstanding Fetch requests with their deadlines, oldest first.
     in_flight: VecDeque<(RequestId, Instant)>,
     /// The end offset of each response whose records are not flushed yet.
@@ -61,7 +61,7 @@ impl FollowerSession {
             id,
             depth: 0,
             // The opening Fetch has already been answered.
-            answers: 1,
+            response_count: 1,
             in_flight: VecDeque::new(),
             unflushed: VecDeque::new(),
         }
@@ -143,7 +143,7 @@ struct Pace {
     /// The end offset and send time of the response whose round trip is being measured.
     timed: Option<(Offset, Instant)>,
     /// The smoothed time from sending a response to receiving its acknowledgement.
-    round_ns: u64,
+    round_trip_ns: u64,
 }
 
 impl Pace {
@@ -159,7 +159,7 @@ impl Pace {
     fn on_acknowledged(&mut self, now: Instant, offset: Offset) {
         if let Some((_, sent_at)) = self.timed.take_if(|(end, _)| *end <= offset) {
             let round_ns = now.0.saturating_sub(sent_at.0);
-            self.round_ns = match self.round_ns {
+            self.round_trip_ns = match self.round_trip_ns {
                 0 => round_ns,
                 before => before - before / 4 + round_ns / 4,
             };
@@ -171,7 +171,7 @@ impl Pace {
         if self.waiting * 2 > self.window {
             return Instant::default();
         }
-        Instant(self.sent_at.0 + self.round_ns / u64::from(self.window.max(1)))
+        Instant(self.sent_at.0 + self.round_trip_ns / u64::from(self.window.max(1)))
     }
 }
 
@@ -300,7 +300,7 @@ impl Raft {
 
     /// Ends a replica's pipelining session on the leader. The session's remaining Fetches get empty
     /// responses.
-    pub(crate) fn end_serving(&mut self, replica: ReplicaKey) {
+    pub(crate) fn end_pipeline_session(&mut self, replica: ReplicaKey) {
         if let State::Leader(leader) = &mut self.state
             && let Some(progress) = leader.progress_of(replica)
         {
@@ -340,7 +340,7 @@ impl Raft {
             .pop_front_if(|(waiting, _)| *waiting == id)
             .is_some()
         {
-            session.answers += 1;
+            session.response_count += 1;
             return true;
         }
         if session.is_awaiting(id) {
@@ -431,7 +431,7 @@ impl Raft {
             }
             let session = FetchSession {
                 id: session.id,
-                answers: session.answers,
+                answers: session.response_count,
             };
             let sent = self.send_pipelined(now, session, out);
             if let State::Follower(follower) = &mut self.state
@@ -476,7 +476,7 @@ impl Raft {
                 .is_some_and(|overdue| overdue <= now)
         {
             self.end_session();
-            self.requests.failed(now, leader_id, &mut self.rng);
+            self.requests.on_failure(now, leader_id, &mut self.rng);
         }
     }
 }

@@ -22,7 +22,7 @@ const PIPELINING_MAX: usize = 128;
 /// The interval at which pipelining observers are recounted.
 const RECOUNT_MS: u64 = 1_000;
 /// The idle time after which an observer no longer counts towards the pipelining limit.
-const GONE_MS: u64 = 5_000;
+const OBSERVER_IDLE_MS: u64 = 5_000;
 
 /// The leader's view of one replica, built from its Fetch requests.
 #[derive(Clone, Debug)]
@@ -36,7 +36,7 @@ pub(crate) struct Progress {
     connection: u64,
     /// The arrival time of the latest Fetch whose response the replica is known to have received.
     /// The leader's lease is measured from this time.
-    pub(crate) heard_at: Option<Instant>,
+    pub(crate) last_contact_at: Option<Instant>,
     /// The latest confirmation round in which the replica accepted a BeginQuorumEpoch.
     ///
     /// In a confirmation round, the leader sends BeginQuorumEpoch requests to check that the
@@ -53,20 +53,20 @@ pub(crate) struct Progress {
     pub(crate) is_silent: bool,
     /// The version that this voter has persisted of the leader's table of which process acts as
     /// each voter.
-    pub(crate) stored_holders_version: u64,
+    pub(crate) stored_voter_table_version: u64,
     /// The version last sent to this voter of the leader's table of which process acts as each
     /// voter.
-    pub(crate) sent_holders_version: u64,
+    pub(crate) sent_voter_table_version: u64,
     /// The replica's pipelined Fetch session, if any.
     pub(crate) session: Option<LeaderSession>,
     /// The disk problems reported in the replica's last Fetch.
-    pub(crate) trouble: DiskTrouble,
+    pub(crate) disk_problems: DiskTrouble,
     /// The clock and compaction report from the replica's last Fetch, with its arrival time.
-    pub(crate) cleanup: Option<(Instant, CleanupReport)>,
+    pub(crate) cleanup_report: Option<(Instant, CleanupReport)>,
     /// Whether the connection of the replica's last Fetch has closed.
-    pub(crate) has_left: bool,
+    pub(crate) is_disconnected: bool,
     /// The transfer rate measurement for responses being sent to the replica.
-    pub(crate) leaving: Arrival,
+    pub(crate) send_rate: Arrival,
     /// Whether the replica has fetched as a Quorate observer. If it has no `endpoint`, its release
     /// does not support voter changes.
     pub(crate) is_quorate: bool,
@@ -76,7 +76,7 @@ pub(crate) struct Progress {
     pub(crate) start: u64,
     /// The id of the process run that fetched before the current one (`start`). If it reappears,
     /// two copies of the data directory are running.
-    pub(crate) former_start: u64,
+    pub(crate) previous_start_id: u64,
     /// Whether the replica has reported that it can catch up from a snapshot.
     pub(crate) loads_snapshots: bool,
     /// The sender metadata from the replica's last valid Fetch.
@@ -90,23 +90,23 @@ impl Progress {
             end: None,
             last_fetch: None,
             connection: 0,
-            heard_at: None,
+            last_contact_at: None,
             accepted_round: 0,
             last_caught_up: None,
             leader_end: Offset(0),
             catch_up_target: None,
             is_silent: false,
-            stored_holders_version: 0,
-            sent_holders_version: 0,
+            stored_voter_table_version: 0,
+            sent_voter_table_version: 0,
             session: None,
-            trouble: DiskTrouble::default(),
-            cleanup: None,
-            has_left: false,
-            leaving: Arrival::default(),
+            disk_problems: DiskTrouble::default(),
+            cleanup_report: None,
+            is_disconnected: false,
+            send_rate: Arrival::default(),
             is_quorate: false,
             endpoint: None,
             start: 0,
-            former_start: 0,
+            previous_start_id: 0,
             loads_snapshots: false,
             stamp: None,
         }
@@ -148,7 +148,7 @@ impl Progress {
         // The log end of an earlier Fetch does not make the replica caught up as of this time.
         self.leader_end = Offset(i64::MAX);
         self.is_silent = false;
-        self.has_left = false;
+        self.is_disconnected = false;
     }
 
     /// Updates the pipelining session, lease time and reported status from a Fetch. A new session
@@ -156,7 +156,12 @@ impl Progress {
     ///
     /// # Panics
     /// Panics if the Fetch acknowledges less than an earlier one in its session.
-    pub(crate) fn serve(&mut self, now: Instant, request: &FetchRequest, may_open: bool) {
+    pub(crate) fn record_fetch_status(
+        &mut self,
+        now: Instant,
+        request: &FetchRequest,
+        may_open: bool,
+    ) {
         let goes_on = request.session.is_some_and(|session| !session.is_first());
         assert!(
             !goes_on || Some(request.fetch_offset) >= self.end,
@@ -177,12 +182,12 @@ impl Progress {
             // lease.
             self.session = None;
         }
-        self.heard_at = self.heard_at.max(heard_at);
+        self.last_contact_at = self.last_contact_at.max(heard_at);
         self.connection = request.connection;
-        self.trouble = request.trouble;
-        self.cleanup = request.cleanup.map(|report| (now, report));
+        self.disk_problems = request.trouble;
+        self.cleanup_report = request.cleanup.map(|report| (now, report));
         self.is_quorate |= request.wants_lag;
-        self.has_left = false;
+        self.is_disconnected = false;
         if !goes_on {
             let opened = request.session.filter(|_| may_open);
             self.session = opened.map(|session| LeaderSession::new(now, session.id, request));
@@ -197,7 +202,7 @@ impl Progress {
     /// Returns whether the replica fetched within the last `ms` milliseconds and is still
     /// connected.
     pub(crate) fn is_live(&self, now: Instant, ms: u64) -> bool {
-        !self.has_left && self.has_fetched_within(now, ms)
+        !self.is_disconnected && self.has_fetched_within(now, ms)
     }
 
     pub(crate) fn is_expired(&self, now: Instant) -> bool {
@@ -229,14 +234,14 @@ impl Observers {
 
     /// Returns whether another observer may pipeline its Fetches. The limit leaves capacity for
     /// other observers' parked Fetches. A periodic recount drops idle observers.
-    pub(crate) fn let_pipeline(&mut self, now: Instant) -> bool {
+    pub(crate) fn may_pipeline(&mut self, now: Instant) -> bool {
         if self
             .counted_at
             .is_none_or(|at| now.ms_since(at) > RECOUNT_MS)
         {
             self.counted_at = Some(now);
             let is_one = |progress: &&Progress| {
-                progress.session.is_some() && progress.has_fetched_within(now, GONE_MS)
+                progress.session.is_some() && progress.has_fetched_within(now, OBSERVER_IDLE_MS)
             };
             self.pipelining = self.by_key.values().filter(is_one).count();
         }

@@ -27,7 +27,7 @@ pub(crate) struct Tally {
     /// The number of votes needed to win.
     needed: usize,
     /// The voters whose votes count only if the election is unanimous.
-    doubtful: Vec<NodeId>,
+    unanimous_only_voters: Vec<NodeId>,
 }
 
 impl Tally {
@@ -43,7 +43,7 @@ impl Tally {
                 .map(|voter| (voter.key.id, None))
                 .collect(),
             needed: voters.majority(),
-            doubtful: Vec::new(),
+            unanimous_only_voters: Vec::new(),
         };
         assert!(tally.record(local, true), "an observer stood for election");
         tally
@@ -57,9 +57,9 @@ impl Tally {
 
     /// Makes the vote of `voter` count only in a unanimous election, because the voter may have
     /// lost records.
-    pub(crate) fn doubt(&mut self, voter: NodeId) {
-        if !self.doubtful.contains(&voter) {
-            self.doubtful.push(voter);
+    pub(crate) fn count_only_if_unanimous(&mut self, voter: NodeId) {
+        if !self.unanimous_only_voters.contains(&voter) {
+            self.unanimous_only_voters.push(voter);
         }
     }
 
@@ -76,7 +76,7 @@ impl Tally {
     }
 
     /// Returns whether `voter` granted its vote, or `None` if it has not responded.
-    pub(crate) fn answer(&self, voter: NodeId) -> Option<bool> {
+    pub(crate) fn vote_of(&self, voter: NodeId) -> Option<bool> {
         let entry = self.votes.iter().find(|(id, _)| *id == voter);
         entry.and_then(|(_, vote)| *vote)
     }
@@ -86,7 +86,7 @@ impl Tally {
         let granting = self.votes.iter().filter(|(id, vote)| grants(*id, *vote));
         let sure = granting
             .clone()
-            .filter(|(id, _)| !self.doubtful.contains(id));
+            .filter(|(id, _)| !self.unanimous_only_voters.contains(id));
         sure.count() >= self.needed || granting.count() == self.votes.len()
     }
 
@@ -200,6 +200,6 @@ mod tests {
         tally.record(3, true);
         assert!(tally.is_won());
         assert_eq!(tally.granting(), [2, 3]);
-        assert_eq!(tally.answer(1), Some(false));
+        assert_eq!(tally.vote_of(1), Some(false));
     }
 }

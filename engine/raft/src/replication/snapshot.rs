@@ -253,7 +253,7 @@ impl Raft {
             found
         };
         if error.is_none() && !asks_anybody {
-            self.on_snapshot_asked_for(now, request);
+            self.on_snapshot_requested(now, request);
         }
         let is_wanted = error == ErrorCode::SNAPSHOT_NOT_FOUND && request.id.epoch == ANY_EPOCH;
         if is_wanted && (1..=self.log.end().0).contains(&request.id.offset.0) {
@@ -280,7 +280,7 @@ impl Raft {
                 response: Response::FetchSnapshot(response),
             },
         };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 
     fn find_snapshot(&self, request: &FetchSnapshotRequest) -> Option<StoredSnapshot> {
@@ -294,7 +294,7 @@ impl Raft {
     }
 
     /// Counts a FetchSnapshot request as contact with the replica, but not as an acknowledgement.
-    fn on_snapshot_asked_for(&mut self, now: Instant, request: &FetchSnapshotRequest) {
+    fn on_snapshot_requested(&mut self, now: Instant, request: &FetchSnapshotRequest) {
         let is_voter = self.voters().contains(request.replica);
         let State::Leader(leader) = &mut self.state else {
             return;
@@ -311,7 +311,7 @@ impl Raft {
 
     /// Handles a Fetch response that refers to a snapshot instead of carrying records. Returns
     /// whether a download was started.
-    pub(crate) fn on_snapshot_named(
+    pub(crate) fn on_snapshot_offered(
         &mut self,
         id: OffsetAndEpoch,
         from: NodeId,
@@ -405,7 +405,7 @@ impl Raft {
         out: &mut Outputs,
     ) {
         let Some(mut loading) = self.loading().copied() else {
-            self.requests.succeeded(from);
+            self.requests.on_success(from);
             return;
         };
         match response.error {
@@ -418,7 +418,7 @@ impl Raft {
                     self.look_for_snapshot();
                 }
                 self.on_leader_contact(now);
-                self.requests.succeeded(from);
+                self.requests.on_success(from);
                 return;
             }
             error => {
@@ -428,13 +428,13 @@ impl Raft {
             }
         }
         self.on_leader_contact(now);
-        self.on_holders_confirmed(now);
+        self.on_voter_table_confirmed(now);
         if loading.id.epoch == ANY_EPOCH {
             let is_usable = response.id.epoch > ANY_EPOCH && response.id.offset >= self.log.start();
             // The log catches up first. The snapshot is then asked for again.
             if !is_usable || !self.log.covers(response.id) {
                 self.stop_loading();
-                self.requests.succeeded(from);
+                self.requests.on_success(from);
                 return;
             }
             loading.id = response.id;
@@ -449,10 +449,10 @@ impl Raft {
                 Some(from),
                 out,
             );
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
-        self.requests.succeeded(from);
+        self.requests.on_success(from);
         loading.is_storing = true;
         if let State::Follower(follower) = &mut self.state {
             follower.loading = Some(loading);
@@ -511,7 +511,7 @@ impl Raft {
         if self.loading().is_some_and(|loading| loading.id == id) {
             self.stop_loading();
             if let Some(leader_id) = self.leader_id() {
-                self.requests.failed(now, leader_id, &mut self.rng);
+                self.requests.on_failure(now, leader_id, &mut self.rng);
             }
         }
         self.settle(now, out);

@@ -43,7 +43,7 @@ impl Raft {
             voted: Some(self.config.local),
         };
         let state = State::Candidate(self.new_candidate(now));
-        self.enter(state, next, None, reason, out);
+        self.enter_role(state, next, None, reason, out);
         self.maybe_win(now, out);
     }
 
@@ -70,8 +70,8 @@ impl Raft {
         let State::Candidate(state) = &mut self.state else {
             return;
         };
-        self.requests.succeeded(from);
-        match state.tally.answer(from) {
+        self.requests.on_success(from);
+        match state.tally.vote_of(from) {
             Some(before) if before != granted => {
                 self.conflict("a voter changed its vote", Some(from), out);
                 return;
@@ -133,12 +133,12 @@ impl Raft {
     /// Schedules a retry if the reachable voters can no longer elect this candidate. Not waiting
     /// for dead voters resolves split votes quickly.
     pub(crate) fn maybe_lose(&mut self, now: Instant) {
-        let least_ms = self.least_pause_ms();
+        let least_ms = self.min_backoff_ms();
         let waits_for_winner = !self.is_mutant(Mutant::SlowVotesIgnored);
         let State::Candidate(state) = &mut self.state else {
             return;
         };
-        if state.lost || !state.tally.is_lost_without(&self.gone) {
+        if state.lost || !state.tally.is_lost_without(&self.unreachable_voters) {
             return;
         }
         state.lost = true;

@@ -111,7 +111,7 @@ impl Raft {
             voted,
         };
         let state = State::Follower(Follower::new(fetch_deadline));
-        self.enter(state, next, Some(endpoint), reason, out);
+        self.enter_role(state, next, Some(endpoint), reason, out);
     }
 
     /// Restarts the timers that wait for the leader, after a BeginQuorumEpoch or a successful or
@@ -122,14 +122,14 @@ impl Raft {
     /// replaced.
     pub(crate) fn on_leader_contact(&mut self, now: Instant) {
         if self.restart_fetch_timer(now) {
-            self.discovery.leader_heard_at = now;
+            self.discovery.leader_contact_at = now;
         }
     }
 
     /// Restarts the fetch timer. Returns `false` if this replica is not a follower or its leader
     /// has resigned.
     fn restart_fetch_timer(&mut self, now: Instant) -> bool {
-        self.end_silence(now);
+        self.reset_failure_detector(now);
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         if let State::Follower(follower) = &mut self.state
             && !follower.leader_resigned
@@ -169,7 +169,7 @@ impl Raft {
     /// Starts this replica's pending election immediately, because a replica with a shorter log
     /// asked for a pre-vote after the leader resigned or died. Waiting for that replica would be
     /// pointless.
-    pub(crate) fn hurry_after_shorter_log(&mut self, now: Instant) {
+    pub(crate) fn campaign_after_shorter_log(&mut self, now: Instant) {
         match &mut self.state {
             State::Follower(follower) => {
                 if follower.leader_resigned {
@@ -184,14 +184,14 @@ impl Raft {
             }
             State::Resigned(resigned) if !resigned.defers_to_successors => {
                 resigned.election_deadline = resigned.election_deadline.min(now);
-                resigned.is_hurried = true;
+                resigned.campaigns_immediately = true;
             }
             _ => {}
         }
     }
 
     /// Handles a Fetch response of the current epoch as a follower. `from` need not be the leader.
-    pub(crate) fn take_fetch_response(
+    pub(crate) fn handle_fetch_response(
         &mut self,
         now: Instant,
         from: NodeId,
@@ -221,12 +221,12 @@ impl Raft {
             // snapshots need the leader's own address.
             self.restart_fetch_timer(now);
         }
-        self.on_holders_confirmed(now);
+        self.on_voter_table_confirmed(now);
         self.on_leader_stamp(response, stamp);
-        (self.has_abandoned_pre_vote, self.is_cut_off) = (false, false);
+        (self.has_abandoned_pre_vote, self.is_isolated) = (false, false);
         if !self.join_epoch() {
             self.end_session();
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
             return;
         }
         if let State::Follower(follower) = &mut self.state {
@@ -234,9 +234,9 @@ impl Raft {
             follower.leader_cleanup = response.cleanup;
         }
         if let Some(id) = response.snapshot {
-            match self.on_snapshot_named(id, from, out) {
-                true => self.requests.succeeded(from),
-                false => self.requests.failed(now, from, &mut self.rng),
+            match self.on_snapshot_offered(id, from, out) {
+                true => self.requests.on_success(from),
+                false => self.requests.on_failure(now, from, &mut self.rng),
             }
             return;
         }
@@ -255,14 +255,14 @@ impl Raft {
                 .leader_high_watermark
                 .is_some_and(|committed| committed <= log_end)
             {
-                self.current_at = Some(now);
+                self.caught_up_at = Some(now);
             }
         }
         self.expect_responses(taken && self.leader_id() == Some(from), stamp);
         if taken {
-            self.requests.succeeded(from);
+            self.requests.on_success(from);
         } else {
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
         }
     }
 
@@ -275,7 +275,7 @@ impl Raft {
         error: ErrorCode,
         out: &mut Outputs,
     ) {
-        self.requests.failed(now, from, &mut self.rng);
+        self.requests.on_failure(now, from, &mut self.rng);
         if error == ErrorCode::OFFSET_OUT_OF_RANGE {
             let what = "the leader lacks records and has no snapshot of them";
             self.conflict(what, Some(from), out);
@@ -333,7 +333,7 @@ impl Raft {
             }
             self.adopt_fetched_voters(voters);
             out.push(Output::AppendFetched { count });
-            if let Some(flushed) = self.mistaken_flush() {
+            if let Some(flushed) = self.falsely_flushed_offset() {
                 self.log.on_flushed(self.log.generation(), flushed);
             }
         }

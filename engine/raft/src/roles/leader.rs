@@ -36,7 +36,7 @@ const PARKED_MAX: usize = 4096;
 
 /// A Fetch request that is held until there are new records or a new high watermark.
 #[derive(Clone, Debug)]
-struct Parked {
+struct ParkedFetch {
     token: RequestToken,
     request: FetchRequest,
     deadline: Instant,
@@ -54,7 +54,7 @@ pub(crate) struct Leader {
     pub(crate) epoch_start: Offset,
     /// Whether the LeaderChange record has been appended. Until then, no records are accepted or
     /// served.
-    pub(crate) has_begun: bool,
+    pub(crate) has_appended_leader_change: bool,
     /// Voters that granted their vote, for the LeaderChange record.
     granting: Vec<NodeId>,
     /// The high watermark, or `None` until a record of this epoch is committed. It is always above
@@ -67,7 +67,7 @@ pub(crate) struct Leader {
     /// tracked only so that operators can see it.
     pub(crate) duplicate: Option<Progress>,
     /// Whether any voter has reported a full disk in this epoch.
-    pub(crate) has_met_full_voter: bool,
+    pub(crate) has_seen_full_disk_voter: bool,
     pub(crate) rounds: Rounds,
     /// The voter changes that are waiting for a liveness check.
     pub(crate) checks: Vec<Check>,
@@ -77,17 +77,17 @@ pub(crate) struct Leader {
     pub(crate) fetched: Vec<NodeId>,
     /// The next time to send BeginQuorumEpoch to voters that are not fetching. `None` for a sole
     /// voter.
-    pub(crate) begin_deadline: Option<Instant>,
+    pub(crate) announce_deadline: Option<Instant>,
     pub(crate) transfers: Transfers,
     /// The first and the latest time at which a non-voter was seen in a newer epoch. The period
     /// restarts after a gap of two fetch timeouts.
     pub(crate) newer_epoch_seen: Option<(Instant, Instant)>,
     /// The Fetches that are waiting for new data, in arrival order. See [`PARKED_MAX`] for the
     /// limit.
-    parked: Vec<Parked>,
+    parked: Vec<ParkedFetch>,
     /// The earliest time at which records delayed by pipeline pacing must be sent.
     records_deadline: Option<Instant>,
-    pub(crate) since: Instant,
+    pub(crate) leading_since: Instant,
     /// Whether observers receive uncommitted records.
     ///
     /// This is off when the voters can change. A voter that learned of its removal before the
@@ -114,12 +114,12 @@ impl Leader {
     /// Returns whether records are available to `replica` at `offset`.
     fn has_records(&self, log_end: Offset, replica: ReplicaKey, offset: Offset) -> bool {
         let is_held = self.holds_records && Some(offset) >= self.high_watermark;
-        self.has_begun && !is_held && self.end_for(replica, log_end) > offset
+        self.has_appended_leader_change && !is_held && self.end_for(replica, log_end) > offset
     }
 
     /// Returns whether the leader's high watermark is above `known`.
     fn has_newer_high_watermark(&self, known: Option<Offset>) -> bool {
-        self.has_begun && self.high_watermark > known
+        self.has_appended_leader_change && self.high_watermark > known
     }
 
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
@@ -127,7 +127,7 @@ impl Leader {
         let [trouble, transfer, review] = self.transfers.deadlines();
         Instant::earliest([
             self.check_quorum_deadline,
-            self.begin_deadline,
+            self.announce_deadline,
             trouble,
             transfer,
             review,
@@ -169,7 +169,7 @@ impl Leader {
     /// Shortens the wait of the Fetches that the leader is holding, so that they are answered by
     /// the time `lingered`, if the high watermark has advanced. In a pipelining session, only the
     /// oldest Fetch is affected.
-    fn hurry_parked(&mut self, lingered: Instant) {
+    fn shorten_parked_waits(&mut self, lingered: Instant) {
         let high_watermark = self.high_watermark;
         let mut all = core::mem::take(&mut self.parked);
         for parked in &mut all {
@@ -201,12 +201,12 @@ impl Leader {
     /// the voter has probably died, and its id is returned.
     ///
     /// A parked Fetch is one that the leader holds until it has new data or the wait expires.
-    pub(crate) fn forget(&mut self, token: RequestToken) -> Option<NodeId> {
-        let is_it = |parked: &Parked| parked.token == token;
+    pub(crate) fn drop_parked_fetch(&mut self, token: RequestToken) -> Option<NodeId> {
+        let is_it = |parked: &ParkedFetch| parked.token == token;
         let index = self.parked.iter().position(is_it)?;
         let request = self.parked.remove(index).request;
         let voter = self.voters.get_mut(&request.replica.id)?;
-        voter.has_left |= voter.is_on(request.connection);
+        voter.is_disconnected |= voter.is_on(request.connection);
         let is_latest = voter.key == request.replica && voter.is_on(request.connection);
         is_latest.then_some(request.replica.id)
     }
@@ -235,23 +235,23 @@ impl Raft {
         let transfers = self.new_transfers(now, has_peers);
         let leader = Leader {
             epoch_start: self.log.end(),
-            has_begun: false,
+            has_appended_leader_change: false,
             granting,
             high_watermark: None,
             voters,
             observers: Observers::default(),
             duplicate: None,
-            has_met_full_voter: false,
+            has_seen_full_disk_voter: false,
             rounds: Rounds::default(),
             checks: Vec::new(),
             check_quorum_deadline: has_peers.then_some(check_quorum_deadline),
             fetched: Vec::new(),
-            begin_deadline: has_peers.then_some(now),
+            announce_deadline: has_peers.then_some(now),
             transfers,
             newer_epoch_seen: None,
             parked: Vec::new(),
             records_deadline: None,
-            since: now,
+            leading_since: now,
             holds_records: false,
             serves_uncommitted: !self.has_voters_in_log()
                 || self.is_mutant(Mutant::RemovalToldEarly),
@@ -265,7 +265,7 @@ impl Raft {
             voted: None,
         };
         let reason = "a majority voted for this replica";
-        self.enter(State::Leader(leader), next, None, reason, out);
+        self.enter_role(State::Leader(leader), next, None, reason, out);
     }
 
     /// Appends the LeaderChange record once the leadership is durable
@@ -275,10 +275,10 @@ impl Raft {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
-        if leader.has_begun || !self.election.is_durable() {
+        if leader.has_appended_leader_change || !self.election.is_durable() {
             return;
         }
-        leader.has_begun = true;
+        leader.has_appended_leader_change = true;
         let voters = self.voters.current().voters().iter();
         let voters = voters.map(|voter| voter.key.id).collect();
         assert_eq!(
@@ -306,8 +306,8 @@ impl Raft {
         let epoch = self.epoch();
         match &self.state {
             State::Leader(leader)
-                if leader.has_begun
-                    && !leader.is_handing_over()
+                if leader.has_appended_leader_change
+                    && !leader.is_transferring_leadership()
                     && !self.has_storage_failed
                     && self.gap() == Gap::Settled =>
             {
@@ -362,7 +362,7 @@ impl Raft {
         let position = OffsetAndEpoch::new(request.fetch_offset, request.last_fetched_epoch);
         match self.log.validate(position) {
             FetchPosition::NeedsSnapshot(Some(id)) => {
-                self.end_serving(request.replica);
+                self.end_pipeline_session(request.replica);
                 let response = self.snapshot_response(id);
                 self.respond_to_fetch(token, request, response, out);
             }
@@ -371,7 +371,7 @@ impl Raft {
                 self.refuse_fetch(token, request.max_bytes, error, out);
             }
             FetchPosition::Diverging(end) => {
-                self.end_serving(request.replica);
+                self.end_pipeline_session(request.replica);
                 let response = self.fetch_response(ErrorCode::NONE, Some(end), None);
                 self.respond_to_fetch(token, request, response, out);
             }
@@ -415,7 +415,7 @@ impl Raft {
             records_end: Offset(0),
             tell_end: None,
         };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 
     fn respond_to_fetch(
@@ -441,7 +441,7 @@ impl Raft {
             records_end,
             tell_end: (has_records && is_in_session).then_some(request.replica),
         };
-        self.election.answer(token, output, out);
+        self.election.respond_when_durable(token, output, out);
     }
 
     pub(crate) fn fetch_response(
@@ -497,7 +497,7 @@ impl Raft {
             log_end.max(Offset(1))
         };
         let opens = request.session.is_some_and(|session| session.is_first());
-        let may_open = opens && (is_voter || leader.observers.let_pipeline(now));
+        let may_open = opens && (is_voter || leader.observers.may_pipeline(now));
         let progress = if is_voter {
             leader.voters.get_mut(&request.replica.id)
         } else {
@@ -507,14 +507,14 @@ impl Raft {
             progress.key = request.replica;
             progress.stamp = stamp.copied();
             let before = if keeps_sent { progress.session } else { None };
-            progress.serve(now, request, may_open);
+            progress.record_fetch_status(now, request, may_open);
             if let (Some(before), Some(session)) = (before, &mut progress.session) {
                 session.keep_next(before);
             }
             progress.on_fetch(now, request.fetch_offset, visible_end);
         }
         if is_voter {
-            leader.has_met_full_voter |= request.trouble.is_full;
+            leader.has_seen_full_disk_voter |= request.trouble.is_full;
             leader.advance_transfer(request.replica.id, request.fetch_offset, severity);
             self.on_voter_contact(now, request.replica.id);
             self.maybe_advance_high_watermark(now, out);
@@ -555,8 +555,10 @@ impl Raft {
         };
         let lease_ms = self.config.fetch_timeout_ms * 9 / 10;
         let counts_removed = self.is_mutant(Mutant::LeaseCountsRemoved);
-        let is_recent =
-            |one: &&Progress| one.heard_at.is_some_and(|at| now.ms_since(at) < lease_ms);
+        let is_recent = |one: &&Progress| {
+            one.last_contact_at
+                .is_some_and(|at| now.ms_since(at) < lease_ms)
+        };
         let mut lately = leader.voters.values().filter(is_recent).count();
         if counts_removed {
             lately += leader.observers.active(now).filter(is_recent).count();
@@ -599,7 +601,7 @@ impl Raft {
         if is_of_this_epoch && Some(offset) > leader.high_watermark {
             match self.history.current.gap {
                 Gap::Settled => {}
-                Gap::Open => return self.on_first_record_safe(),
+                Gap::Open => return self.finalize_restore_offset(),
                 Gap::Agreed => return,
             }
             leader.high_watermark = Some(offset);
@@ -646,7 +648,7 @@ impl Raft {
                 return;
             }
         }
-        leader.parked.push(Parked {
+        leader.parked.push(ParkedFetch {
             token,
             request,
             deadline: now.plus_ms(wait_ms),
@@ -695,7 +697,7 @@ impl Raft {
     ///
     /// If only the high watermark has changed, the response is delayed briefly, because it would
     /// use up the Fetch that the next record needs.
-    pub(crate) fn respond_to_parked_with_news(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn respond_to_ready_fetches(&mut self, now: Instant, out: &mut Outputs) {
         let State::Leader(leader) = &mut self.state else {
             return;
         };
@@ -703,8 +705,8 @@ impl Raft {
         if leader.parked.is_empty() {
             return;
         }
-        if leader.has_begun {
-            leader.hurry_parked(now.plus_ms(self.config.fetch_hw_linger_ms));
+        if leader.has_appended_leader_change {
+            leader.shorten_parked_waits(now.plus_ms(self.config.fetch_hw_linger_ms));
         }
         self.respond_to_parked(now, out, |leader, log_end, parked| {
             let next_offset = leader.next_offset(&parked.request);
@@ -731,7 +733,7 @@ impl Raft {
         &mut self,
         now: Instant,
         out: &mut Outputs,
-        is_due: impl Fn(&mut Leader, Offset, &Parked) -> bool,
+        is_due: impl Fn(&mut Leader, Offset, &ParkedFetch) -> bool,
     ) {
         let log_end = self.log.end();
         let State::Leader(leader) = &mut self.state else {
@@ -761,31 +763,31 @@ impl Raft {
             return;
         };
         if leader.check_quorum_deadline.is_some_and(|due| due <= now) {
-            self.is_cut_off = true;
+            self.is_isolated = true;
             self.resign(now, "no majority of the voters fetches", out);
             return;
         }
-        if leader.begin_deadline.is_some_and(|due| due <= now) {
-            leader.begin_deadline = Some(now.plus_ms(half_fetch_timeout_ms.max(1)));
+        if leader.announce_deadline.is_some_and(|due| due <= now) {
+            leader.announce_deadline = Some(now.plus_ms(half_fetch_timeout_ms.max(1)));
             for progress in leader.voters.values_mut() {
                 progress.is_silent = !progress.has_fetched_within(now, half_fetch_timeout_ms);
             }
         }
-        self.maybe_transfer_for_trouble(now, out);
+        self.maybe_transfer_for_disk_problem(now, out);
         self.review_priorities(now, out);
-        self.review_disk(now, out);
+        self.transfer_if_disk_stalled(now, out);
     }
 
     /// Handles a successful BeginQuorumEpoch response.
     pub(crate) fn on_begin_acknowledged(&mut self, from: NodeId, id: RequestId) {
-        self.requests.succeeded(from);
+        self.requests.on_success(from);
         let is_observer = self.on_round_accepted(id);
         if let State::Leader(leader) = &mut self.state
             && !is_observer
             && let Some(progress) = leader.voters.get_mut(&from)
         {
             progress.is_silent = false;
-            progress.stored_holders_version = progress.sent_holders_version;
+            progress.stored_voter_table_version = progress.sent_voter_table_version;
         }
     }
 }

@@ -56,7 +56,7 @@ impl Raft {
             assert_eq!(self.voters().len(), 1, "resigned, then prospective");
         }
         let (unchanged, endpoint) = (*self.election(), self.leader_endpoint.clone());
-        self.enter(State::Prospective(state), unchanged, endpoint, reason, out);
+        self.enter_role(State::Prospective(state), unchanged, endpoint, reason, out);
         if !leader_resigned && let Some(leader_id) = self.leader_id() {
             // The leader is presumed dead, so the election should not wait for its vote.
             self.on_voter_unreachable(leader_id);
@@ -81,10 +81,10 @@ impl Raft {
         }
         self.voter_without_pre_vote = self.voter_without_pre_vote.filter(|id| *id != from);
         if granted {
-            self.requests.succeeded(from);
+            self.requests.on_success(from);
         } else {
             // Retry after a backoff, because the voter may change its response.
-            self.requests.failed(now, from, &mut self.rng);
+            self.requests.on_failure(now, from, &mut self.rng);
         }
         self.settle_pre_vote(now, out);
     }
@@ -131,8 +131,8 @@ impl Raft {
         let silent = &state.without_pre_vote;
         let others = self.other_voters().filter(|id| !silent.contains(id));
         let responses: Vec<Option<bool>> = others
-            .filter(|id| !self.gone.contains(id))
-            .map(|id| state.tally.answer(id))
+            .filter(|id| !self.unreachable_voters.contains(id))
+            .map(|id| state.tally.vote_of(id))
             .collect();
         let granted = responses
             .iter()

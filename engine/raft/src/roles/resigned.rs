@@ -28,7 +28,7 @@ pub(crate) struct Resigned {
     pub(crate) defers_to_successors: bool,
     /// Whether to start an election right after leaving this epoch, because another candidate's log
     /// was too short.
-    pub(crate) is_hurried: bool,
+    pub(crate) campaigns_immediately: bool,
 }
 
 impl Raft {
@@ -38,7 +38,7 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             unreachable!("only a leader resigns");
         };
-        let preferred = self.present_successors(now, leader);
+        let preferred = self.live_successors(now, leader);
         let transfer = leader.transfers.active();
         let has_slow_disk = transfer.is_some_and(|transfer| transfer.cause == Cause::SlowDisk);
         let is_transfer_finished = leader.is_transfer_finished(self.log.end());
@@ -54,7 +54,7 @@ impl Raft {
             self.demote(now, self.local_id());
         }
         let unchanged = *self.election();
-        self.enter(State::Resigned(resigned), unchanged, None, reason, out);
+        self.enter_role(State::Resigned(resigned), unchanged, None, reason, out);
     }
 
     /// Creates the state of a resigned leader that has not notified any voter yet.
@@ -65,13 +65,13 @@ impl Raft {
             preferred,
             has_slow_disk: false,
             defers_to_successors: false,
-            is_hurried: false,
+            campaigns_immediately: false,
         }
     }
 
     /// Records that a voter has acknowledged the resignation.
     pub(crate) fn on_end_acknowledged(&mut self, from: NodeId) {
-        self.requests.succeeded(from);
+        self.requests.on_success(from);
         if let State::Resigned(resigned) = &mut self.state {
             resigned.unacknowledged.retain(|id| *id != from);
         }
@@ -79,13 +79,15 @@ impl Raft {
 
     /// Returns whether this replica has resigned and another voter may be alive to succeed it.
     pub(crate) fn may_be_succeeded(&self) -> bool {
-        matches!(self.state, State::Resigned(_)) && self.gone.len() < self.other_voters().count()
+        matches!(self.state, State::Resigned(_))
+            && self.unreachable_voters.len() < self.other_voters().count()
     }
 
     /// Moves a resigned leader to the next epoch when its election timer expires.
     pub(crate) fn leave_own_epoch(&mut self, now: Instant, out: &mut Outputs) {
         if let Some(epoch) = self.next_epoch() {
-            let is_hurried = matches!(&self.state, State::Resigned(state) if state.is_hurried);
+            let is_hurried =
+                matches!(&self.state, State::Resigned(state) if state.campaigns_immediately);
             let reason = "the epoch that this replica led is over";
             self.become_unattached(now, epoch, None, reason, out);
             if is_hurried && let State::Unattached(unattached) = &mut self.state {

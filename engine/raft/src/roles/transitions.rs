@@ -25,7 +25,7 @@ use EpochRule::{Higher, Next, Same, SameOrHigher};
 use Role::{Candidate, Follower, Leader, Prospective, Resigned, Unattached};
 
 /// All legal role transitions. Any other transition is a bug.
-const TABLE: &[(Role, Role, EpochRule)] = &[
+const LEGAL_TRANSITIONS: &[(Role, Role, EpochRule)] = &[
     // A newer epoch without a leader.
     (Unattached, Unattached, Higher),
     (Candidate, Unattached, Higher),
@@ -57,7 +57,9 @@ const TABLE: &[(Role, Role, EpochRule)] = &[
 
 /// Returns whether a replica may move from one role and epoch to another.
 pub(crate) fn is_legal(from: (Role, Epoch), to: (Role, Epoch), gap: Gap) -> bool {
-    let rule = TABLE.iter().find(|row| row.0 == from.0 && row.1 == to.0);
+    let rule = LEGAL_TRANSITIONS
+        .iter()
+        .find(|row| row.0 == from.0 && row.1 == to.0);
     rule.is_some_and(|(_, _, rule)| match rule {
         Same => to.1 == from.1,
         Next => {

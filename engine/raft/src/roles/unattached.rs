@@ -35,7 +35,7 @@ impl Raft {
             voted,
         };
         let state = State::Unattached(Unattached { election_deadline });
-        self.enter(state, next, None, reason, out);
+        self.enter_role(state, next, None, reason, out);
     }
 
     /// Returns the election deadline for a replica that becomes unattached, or `None` for an

@@ -19,7 +19,7 @@ pub(crate) struct Eligibility {
     may_lead: bool,
     trouble: DiskTrouble,
     /// Whether this replica has been leader since its current disk problem began.
-    has_led_with_trouble: bool,
+    has_led_with_disk_problem: bool,
     /// The voters that temporarily have the lowest leader priority, with the expiry times.
     demoted: Vec<(NodeId, Instant)>,
     /// The successor of a priority-based leadership transfer, until the next leader is known.
@@ -31,7 +31,7 @@ impl Eligibility {
         Self {
             may_lead: true,
             trouble: DiskTrouble::default(),
-            has_led_with_trouble: false,
+            has_led_with_disk_problem: false,
             demoted: Vec::new(),
             expected_successor: None,
         }
@@ -55,7 +55,7 @@ impl Eligibility {
 
     pub(super) fn set_disk_full(&mut self, is_full: bool) {
         self.trouble.is_full = is_full;
-        self.has_led_with_trouble &= self.has_trouble();
+        self.has_led_with_disk_problem &= self.has_trouble();
     }
 
     /// Records unreadable records, keeping the earliest range. Returns whether the log was intact.
@@ -70,14 +70,14 @@ impl Eligibility {
     /// Records a repair that leaves `rest` damaged. Returns whether it made the log intact.
     pub(super) fn on_repaired(&mut self, rest: Option<OffsetRange>) -> bool {
         let before = replace(&mut self.trouble.damaged, rest);
-        self.has_led_with_trouble &= self.has_trouble();
+        self.has_led_with_disk_problem &= self.has_trouble();
         before.is_some() && rest.is_none()
     }
 
     /// Records that this replica leads despite a disk problem. Returns whether it did so before.
-    pub(super) fn on_leading_with_trouble(&mut self) -> bool {
+    pub(super) fn on_leading_with_disk_problem(&mut self) -> bool {
         assert!(self.has_trouble(), "the disk is healthy");
-        replace(&mut self.has_led_with_trouble, true)
+        replace(&mut self.has_led_with_disk_problem, true)
     }
 
     pub(super) fn is_demoted(&self, now: Instant, id: NodeId) -> bool {
@@ -115,7 +115,10 @@ impl Eligibility {
     }
 
     pub(crate) fn check_invariants(&self) {
-        assert!(!self.has_led_with_trouble || self.has_trouble(), "{self:?}");
+        assert!(
+            !self.has_led_with_disk_problem || self.has_trouble(),
+            "{self:?}"
+        );
         for (index, (id, _)) in self.demoted.iter().enumerate() {
             let is_unique = self.demoted[..index].iter().all(|(other, _)| other != id);
             assert!(is_unique, "{self:?}");
@@ -136,12 +139,12 @@ mod tests {
             first: Offset(1),
             end: Offset(2)
         }));
-        assert!(!eligibility.on_leading_with_trouble());
+        assert!(!eligibility.on_leading_with_disk_problem());
         eligibility.set_disk_full(false);
-        assert!(eligibility.on_leading_with_trouble());
+        assert!(eligibility.on_leading_with_disk_problem());
         assert!(eligibility.on_repaired(None));
         eligibility.check_invariants();
         eligibility.set_disk_full(true);
-        assert!(!eligibility.on_leading_with_trouble());
+        assert!(!eligibility.on_leading_with_disk_problem());
     }
 }

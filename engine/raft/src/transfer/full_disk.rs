@@ -17,7 +17,7 @@ use core::mem::replace;
 
 /// How many fetch timeouts a leader waits before another transfer if it is re-elected with the same
 /// disk problem. Voters that do not report problems, such as Kafka nodes, may be no healthier.
-const TERM_FETCH_TIMEOUTS: u64 = 5;
+const RETRY_FETCH_TIMEOUTS: u64 = 5;
 
 impl Raft {
     /// Reports whether the disk has free space.
@@ -26,7 +26,7 @@ impl Raft {
     /// space. Records that do not fit must not be reported as flushed.
     pub fn on_disk_room(&mut self, now: Instant, has_room: bool, out: &mut Outputs) {
         self.eligibility.set_disk_full(!has_room);
-        self.on_trouble_changed(now, out);
+        self.on_disk_problem_changed(now, out);
         self.settle(now, out);
     }
 
@@ -48,20 +48,25 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return false;
         };
-        let with_room = || leader.voters.values().filter(|one| !one.trouble.is_full);
-        leader.has_met_full_voter && with_room().count() + 1 < self.voters().majority()
+        let with_room = || {
+            leader
+                .voters
+                .values()
+                .filter(|one| !one.disk_problems.is_full)
+        };
+        leader.has_seen_full_disk_voter && with_room().count() + 1 < self.voters().majority()
     }
 
     /// Returns when a newly elected leader should transfer leadership because of disk problems, or
     /// `None` if its disk is healthy. The first time, it only waits briefly for the others to fetch
     /// the records that they lack.
-    pub(super) fn trouble_deadline(&mut self, now: Instant) -> Option<Instant> {
+    pub(super) fn disk_problem_deadline(&mut self, now: Instant) -> Option<Instant> {
         if self.disk_trouble().severity() == Severity::Healthy {
             return None;
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let term_ms = match self.eligibility.on_leading_with_trouble() {
-            true => fetch_timeout_ms.saturating_mul(TERM_FETCH_TIMEOUTS),
+        let term_ms = match self.eligibility.on_leading_with_disk_problem() {
+            true => fetch_timeout_ms.saturating_mul(RETRY_FETCH_TIMEOUTS),
             false => fetch_timeout_ms / 4,
         };
         Some(now.plus_ms(term_ms))
@@ -72,7 +77,7 @@ impl Raft {
     ///
     /// An orderly transfer is tried first, because otherwise this replica might have to truncate
     /// its log, which needs free space. If that fails, a leader with a full disk resigns.
-    pub(crate) fn maybe_transfer_for_trouble(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn maybe_transfer_for_disk_problem(&mut self, now: Instant, out: &mut Outputs) {
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let committed = self.committed;
         let severity = self.disk_trouble().severity();
@@ -81,26 +86,27 @@ impl Raft {
         };
         if leader
             .transfers
-            .trouble_deadline
+            .disk_problem_deadline
             .is_none_or(|due| due > now)
         {
             return;
         }
         let successor = leader.voters.values().filter(|voter| {
-            voter.trouble.severity() < severity
+            voter.disk_problems.severity() < severity
                 && !voter.is_locked()
                 && voter.has_fetched_within(now, fetch_timeout_ms)
                 && voter.end >= committed
         });
         let successor = successor.max_by_key(|voter| {
             (
-                Reverse(voter.trouble.severity()),
+                Reverse(voter.disk_problems.severity()),
                 voter.end,
                 Reverse(voter.key),
             )
         });
         let Some(successor) = successor.map(|voter| voter.key.id) else {
-            leader.transfers.trouble_deadline = Some(now.plus_ms((fetch_timeout_ms / 2).max(1)));
+            leader.transfers.disk_problem_deadline =
+                Some(now.plus_ms((fetch_timeout_ms / 2).max(1)));
             return;
         };
         let cause = match severity {
@@ -116,7 +122,7 @@ impl Raft {
             true => fetch_timeout_ms,
             false => self.config.election_timeout_ms,
         };
-        leader.transfers.trouble_deadline = Some(now.plus_ms(pause_ms));
+        leader.transfers.disk_problem_deadline = Some(now.plus_ms(pause_ms));
         self.begin_transfer(now, successor, cause, None, out);
     }
 

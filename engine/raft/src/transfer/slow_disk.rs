@@ -13,7 +13,7 @@ use alloc::collections::VecDeque;
 
 /// The maximum number of tracked commits that the leader has not flushed yet. Further commits are
 /// merged into the newest entry, which underestimates the disk's lag.
-const AHEAD_MAX: usize = 256;
+const UNFLUSHED_COMMITS_MAX: usize = 256;
 
 /// The thresholds at which the leader's disk counts as slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +47,10 @@ impl Default for SlowDisk {
 #[derive(Clone, Debug)]
 pub(crate) struct FlushLag {
     /// The end offsets and times of commits that preceded the leader's own flush, ascending.
-    ahead: VecDeque<(Offset, Instant)>,
+    unflushed_commits: VecDeque<(Offset, Instant)>,
     /// A bitmap of the leader's recent flushes that lagged too far behind the majority, with the
     /// newest in the lowest bit.
-    late: u64,
+    late_flush_bits: u64,
     flushed_at: Instant,
     /// The base offset and start time of the append whose commit latency is being measured.
     timed: Option<(Offset, Instant)>,
@@ -61,8 +61,8 @@ pub(crate) struct FlushLag {
 impl FlushLag {
     pub(crate) fn new() -> Self {
         Self {
-            ahead: VecDeque::with_capacity(AHEAD_MAX),
-            late: 0,
+            unflushed_commits: VecDeque::with_capacity(UNFLUSHED_COMMITS_MAX),
+            late_flush_bits: 0,
             flushed_at: Instant::default(),
             timed: None,
             commit_ms: 0,
@@ -82,51 +82,59 @@ impl FlushLag {
             return;
         }
         while self
-            .ahead
+            .unflushed_commits
             .front()
             .is_some_and(|(ahead, _)| *ahead <= flushed)
         {
-            self.ahead.pop_front();
+            self.unflushed_commits.pop_front();
         }
-        if self.ahead.len() == AHEAD_MAX {
-            self.ahead.pop_back();
+        if self.unflushed_commits.len() == UNFLUSHED_COMMITS_MAX {
+            self.unflushed_commits.pop_back();
         }
-        self.ahead.push_back((end, now));
+        self.unflushed_commits.push_back((end, now));
     }
 
     /// Records that the leader flushed a write group ending at `end`, and whether it was late.
     ///
     /// A write group is a set of appends that are flushed to disk together.
     pub(crate) fn on_flush(&mut self, now: Instant, end: Offset, limits: &SlowDisk) {
-        while self.ahead.front().is_some_and(|(ahead, _)| *ahead < end) {
-            self.ahead.pop_front();
+        while self
+            .unflushed_commits
+            .front()
+            .is_some_and(|(ahead, _)| *ahead < end)
+        {
+            self.unflushed_commits.pop_front();
         }
         let begun = core::mem::replace(&mut self.flushed_at, now);
         let late_ms = self
-            .ahead
+            .unflushed_commits
             .front()
             .map(|(_, at)| now.ms_since(begun.max(*at)));
         let is_late = limits.late_ms > 0 && late_ms >= Some(limits.late_ms.max(self.commit_ms));
-        self.late = self.late << 1 | u64::from(is_late);
+        self.late_flush_bits = self.late_flush_bits << 1 | u64::from(is_late);
     }
 
     /// Returns whether records that were committed at least `limit_ms` ago are still not flushed
     /// locally.
     pub(crate) fn is_stalled(&self, now: Instant, flushed: Offset, limit_ms: u64) -> bool {
-        let mut waiting = self.ahead.iter().filter(|(ahead, _)| *ahead > flushed);
+        let mut waiting = self
+            .unflushed_commits
+            .iter()
+            .filter(|(ahead, _)| *ahead > flushed);
         let since = waiting.next().map(|(_, at)| now.ms_since(*at));
         since.is_some_and(|ms| ms >= limit_ms)
     }
 
     /// Forgets which of the leader's recent flushes lagged behind the majority.
     pub(crate) fn restart(&mut self) {
-        self.late = 0;
+        self.late_flush_bits = 0;
     }
 
     /// Returns whether too many of the leader's recent flushes lagged behind the majority.
     pub(crate) fn is_too_slow(&self, limits: &SlowDisk) -> bool {
         let window = u64::MAX >> (64 - limits.window.clamp(1, 64));
-        limits.late_ms > 0 && (self.late & window).count_ones() >= limits.late_groups.max(1)
+        limits.late_ms > 0
+            && (self.late_flush_bits & window).count_ones() >= limits.late_groups.max(1)
     }
 }
 
@@ -217,8 +225,8 @@ mod tests {
         for end in 1..=10_000_i64 {
             flush_lag.on_commit(ms(end.unsigned_abs()), Offset(end), Offset(0));
         }
-        assert_eq!(flush_lag.ahead.len(), AHEAD_MAX);
+        assert_eq!(flush_lag.unflushed_commits.len(), UNFLUSHED_COMMITS_MAX);
         flush_lag.on_flush(ms(10_010), Offset(9_000), &LIMITS);
-        assert_eq!(flush_lag.late, 0);
+        assert_eq!(flush_lag.late_flush_bits, 0);
     }
 }

@@ -58,7 +58,7 @@ impl Raft {
     /// votes, but a leader transfers leadership to a voter with an intact log.
     pub fn on_log_damaged(&mut self, now: Instant, range: OffsetRange, out: &mut Outputs) {
         if self.eligibility.on_damaged(range) {
-            self.on_trouble_changed(now, out);
+            self.on_disk_problem_changed(now, out);
         }
         self.settle(now, out);
     }
@@ -67,7 +67,7 @@ impl Raft {
     /// damaged, if any.
     pub fn on_log_repaired(&mut self, now: Instant, rest: Option<OffsetRange>, out: &mut Outputs) {
         if self.eligibility.on_repaired(rest) {
-            self.on_trouble_changed(now, out);
+            self.on_disk_problem_changed(now, out);
         }
         self.settle(now, out);
     }
@@ -86,25 +86,26 @@ impl Raft {
             return false;
         };
         let mut voters = leader.voters.values();
-        voters.any(|voter| voter.end.is_some() && voter.trouble.severity() == Severity::Healthy)
+        voters
+            .any(|voter| voter.end.is_some() && voter.disk_problems.severity() == Severity::Healthy)
     }
 
     /// Schedules a leadership transfer if the leader's disk has a problem, or cancels it if the
     /// disk has recovered.
-    pub(crate) fn on_trouble_changed(&mut self, now: Instant, out: &mut Outputs) {
+    pub(crate) fn on_disk_problem_changed(&mut self, now: Instant, out: &mut Outputs) {
         let has_trouble = self.eligibility.has_trouble();
         let State::Leader(leader) = &mut self.state else {
             return;
         };
         let is_due = has_trouble && !leader.voters.is_empty();
-        leader.transfers.trouble_deadline = is_due.then_some(now);
+        leader.transfers.disk_problem_deadline = is_due.then_some(now);
         if is_due {
-            self.eligibility.on_leading_with_trouble();
+            self.eligibility.on_leading_with_disk_problem();
         }
         if !has_trouble {
             leader.transfers.has_tried_transfer = false;
             let transfer = leader.transfers.active.as_ref();
-            if transfer.is_some_and(|transfer| transfer.cause.is_trouble()) {
+            if transfer.is_some_and(|transfer| transfer.cause.is_disk_problem()) {
                 self.abort_transfer(out);
             }
         }

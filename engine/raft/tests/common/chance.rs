@@ -1,6 +1,6 @@
 //! Randomized execution of an in-memory [`Cluster`], and a checker for Raft's safety properties.
 //!
-//! A test alternates [`random_step`] with [`Seen::check`], which asserts that:
+//! A test alternates [`random_step`] with [`SafetyChecker::check`], which asserts that:
 //!
 //! - each epoch has at most one leader, and each replica votes at most once per epoch;
 //! - an offset and an epoch identify the same record in every log;
@@ -33,7 +33,7 @@ impl Chance {
 
 /// A safety checker that remembers the leaders, votes and records observed on all replicas.
 #[derive(Default)]
-pub struct Seen {
+pub struct SafetyChecker {
     pub leaders: BTreeMap<Epoch, NodeId>,
     votes: BTreeMap<(NodeId, Epoch), NodeId>,
     /// The committed log, indexed by offset. Each entry comes from the first replica to commit it.
@@ -42,7 +42,7 @@ pub struct Seen {
     contents: BTreeMap<(Offset, Epoch), u64>,
 }
 
-impl Seen {
+impl SafetyChecker {
     /// Records the current state of `cluster`, and panics if it violates a safety property.
     pub fn check(&mut self, cluster: &Cluster) {
         for (&id, node) in &cluster.nodes {
@@ -61,7 +61,7 @@ impl Seen {
                 let first = *self.leaders.entry(raft.epoch()).or_insert(id);
                 assert_eq!(first, id, "two leaders in epoch {}", raft.epoch());
             }
-            self.check_log(id, raft, &node.disk.whole());
+            self.check_log(id, raft, &node.disk.with_pending_writes());
         }
         if cluster.voters_records.is_empty() {
             self.check_majority(cluster);

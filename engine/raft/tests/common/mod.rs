@@ -24,7 +24,7 @@ use std::collections::{BTreeMap, VecDeque};
 const DELIVERIES_MAX: u32 = 50_000;
 
 /// The placeholder receiver of a message sent to an address where no replica listens.
-const NOBODY: NodeId = 0;
+const NO_RECEIVER: NodeId = 0;
 
 /// A batch in a simulated log. `value` stands in for the contents of its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub struct Snapshot {
 
 /// A downloaded snapshot chunk that has not been written to disk yet.
 #[derive(Clone, Debug)]
-pub struct Piece {
+pub struct SnapshotChunk {
     id: OffsetAndEpoch,
     position: u64,
     size: u64,
@@ -67,7 +67,7 @@ pub struct Disk {
     pub log_start: OffsetAndEpoch,
     pub snapshots: Vec<Snapshot>,
     /// Downloaded snapshot chunks waiting to be written. They are lost in a crash.
-    pub pieces: VecDeque<Piece>,
+    pub pending_chunks: VecDeque<SnapshotChunk>,
     /// The part of the snapshot download that has been written so far. It is lost in a crash.
     pub part: Vec<Batch>,
     pub durable_election: ElectionState,
@@ -86,7 +86,7 @@ impl Disk {
                 Some((generation, batch.meta.end_offset))
             }
             LogWrite::Truncate(generation, end) => {
-                cut(&mut self.durable_log, end);
+                truncate_log(&mut self.durable_log, end);
                 Some((generation, end))
             }
             LogWrite::Replace(generation, id) => {
@@ -100,8 +100,8 @@ impl Disk {
 
     /// Writes the oldest pending snapshot chunk. Returns the chunk, and also the snapshot if it is
     /// now complete.
-    fn store(&mut self) -> Option<(Piece, Option<Snapshot>)> {
-        let piece = self.pieces.pop_front()?;
+    fn store(&mut self) -> Option<(SnapshotChunk, Option<Snapshot>)> {
+        let piece = self.pending_chunks.pop_front()?;
         self.part
             .truncate(usize::try_from(piece.position).expect("small logs"));
         self.part.extend(&piece.content);
@@ -172,7 +172,7 @@ impl Disk {
                     end_of(&acknowledged) >= fetch.fetch_offset,
                     "{id} acknowledges too much"
                 );
-                cut(&mut acknowledged, fetch.fetch_offset);
+                truncate_log(&mut acknowledged, fetch.fetch_offset);
                 let last = acknowledged
                     .last()
                     .map_or(Epoch(0), |batch| batch.meta.epoch);
@@ -185,7 +185,7 @@ impl Disk {
     }
 
     /// Returns a copy of the disk with all pending log writes applied.
-    pub fn whole(&self) -> Self {
+    pub fn with_pending_writes(&self) -> Self {
         let mut whole = self.clone();
         while whole.write_log().is_some() {}
         whole
@@ -193,7 +193,7 @@ impl Disk {
 
     /// Returns the log as it will be once all pending writes have completed.
     pub fn log(&self) -> Vec<Batch> {
-        self.whole().durable_log
+        self.with_pending_writes().durable_log
     }
 }
 
@@ -201,7 +201,7 @@ pub fn end_of(log: &[Batch]) -> Offset {
     log.last().map_or(Offset(0), |batch| batch.meta.end_offset)
 }
 
-fn cut(log: &mut Vec<Batch>, end: Offset) {
+fn truncate_log(log: &mut Vec<Batch>, end: Offset) {
     while end_of(log) > end {
         let last = log.last_mut().expect("the end is above 0");
         if last.meta.base_offset >= end {
@@ -220,7 +220,7 @@ pub struct Node {
     pub raft: Option<Raft>,
     pub now: Instant,
     /// Incoming requests that this replica has not responded to yet.
-    pub tokens: BTreeMap<RequestToken, Asked>,
+    pub tokens: BTreeMap<RequestToken, IncomingRequest>,
     pub high_watermark: Option<Offset>,
     pub is_shut_down: bool,
     pub conflicts: u32,
@@ -228,7 +228,7 @@ pub struct Node {
 
 /// The details of an incoming request that are needed to route and check its response.
 #[derive(Clone, Copy, Debug)]
-pub struct Asked {
+pub struct IncomingRequest {
     from: NodeId,
     id: RequestId,
     known_as: NodeId,
@@ -450,11 +450,11 @@ impl Cluster {
         }
         node.disk.log_writes.clear();
         node.disk.election_writes.clear();
-        node.disk.pieces.clear();
+        node.disk.pending_chunks.clear();
         node.disk.part.clear();
         node.tokens.clear();
         self.forget_asked_by(id);
-        self.note(format!("{id} crashes"));
+        self.trace_line(format!("{id} crashes"));
     }
 
     /// Changes the ids of all outstanding requests from replica `id`, so that it ignores their
@@ -551,7 +551,7 @@ impl Cluster {
                 let batch = Batch { meta, value };
                 let write = LogWrite::Append(generation, batch);
                 node.disk.log_writes.push_back(write);
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} appends {} epoch {}",
                     meta.base_offset, meta.epoch
                 ));
@@ -560,7 +560,7 @@ impl Cluster {
             }
             Err(refused) => {
                 let leader = option(refused.leader.leader_id);
-                self.note(format!("{id} refuses the append, leader {leader}"));
+                self.trace_line(format!("{id} refuses the append, leader {leader}"));
                 false
             }
         }
@@ -597,7 +597,7 @@ impl Cluster {
             return false;
         };
         disk.durable_election = election;
-        self.note(format!("{id} persisted #{}", seq.0));
+        self.trace_line(format!("{id} persisted #{}", seq.0));
         self.step(id, &[], |raft, now, out| {
             raft.on_election_persisted(now, seq, out);
         });
@@ -613,7 +613,7 @@ impl Cluster {
         };
         let mut content = node.disk.durable_log.clone();
         let end = raft.high_watermark().unwrap_or_default();
-        cut(&mut content, end.min(raft.flushed_offset()));
+        truncate_log(&mut content, end.min(raft.flushed_offset()));
         let Some(last) = content.last().map(|batch| batch.meta) else {
             return false;
         };
@@ -632,7 +632,7 @@ impl Cluster {
         });
         raft.know_snapshots(&node.disk.stored_snapshots());
         let OffsetAndEpoch { offset, epoch } = id_of_snapshot;
-        self.note(format!("{id} has snapshot {offset}@{epoch}"));
+        self.trace_line(format!("{id} has snapshot {offset}@{epoch}"));
         self.step(id, &[], |_, _, _| ());
         true
     }
@@ -662,7 +662,7 @@ impl Cluster {
         node.disk.snapshots.drain(..newest);
         raft.on_log_trimmed(node.disk.log_start);
         raft.know_snapshots(&node.disk.stored_snapshots());
-        self.note(format!("{id} has a log from {offset}@{epoch} on"));
+        self.trace_line(format!("{id} has a log from {offset}@{epoch} on"));
         self.step(id, &[], |_, _, _| ());
     }
 
@@ -675,7 +675,7 @@ impl Cluster {
         };
         let position = piece.position + piece.content.len() as u64;
         let Some(snapshot) = whole else {
-            self.note(format!("{id} stored {position} of {}", piece.size));
+            self.trace_line(format!("{id} stored {position} of {}", piece.size));
             self.step(id, &[], |raft, now, out| {
                 raft.on_snapshot_stored(now, piece.id, position, out);
             });
@@ -684,7 +684,7 @@ impl Cluster {
         let stored = node.disk.stored_snapshots();
         let voters = records_in(&self.voters_records, &snapshot.content).pop();
         let OffsetAndEpoch { offset, epoch } = piece.id;
-        self.note(format!("{id} has snapshot {offset}@{epoch}"));
+        self.trace_line(format!("{id} has snapshot {offset}@{epoch}"));
         self.step(id, &[], |raft, now, out| {
             raft.know_snapshots(&stored);
             raft.on_snapshot_loaded(now, piece.id, voters, out);
@@ -702,7 +702,7 @@ impl Cluster {
         let Some((generation, end)) = disk.write_log() else {
             return false;
         };
-        self.note(format!("{id} flushed to {end} generation {}", generation.0));
+        self.trace_line(format!("{id} flushed to {end} generation {}", generation.0));
         self.step(id, &[], |raft, now, out| {
             raft.on_flushed(now, generation, end, out);
         });
@@ -767,7 +767,7 @@ impl Cluster {
                     Request::Vote(vote) if !vote.pre_vote => Some(vote.epoch),
                     _ => None,
                 };
-                let asked = Asked {
+                let asked = IncomingRequest {
                     from,
                     id,
                     known_as,
@@ -807,9 +807,9 @@ impl Cluster {
             .any(|id| self.cut_off.contains(id));
         let line = describe_message(&message);
         if is_lost {
-            self.note(format!("{line} (lost)"));
+            self.trace_line(format!("{line} (lost)"));
         } else {
-            self.note(line);
+            self.trace_line(line);
             self.network.push_back(message);
         }
     }
@@ -860,7 +860,7 @@ impl Cluster {
                 self.post(Message {
                     from: id,
                     // A request to an unknown address fails on delivery with a refused connection.
-                    to: self.at(&to.endpoint).unwrap_or(NOBODY),
+                    to: self.at(&to.endpoint).unwrap_or(NO_RECEIVER),
                     id: request_id,
                     known_as: to.id,
                     payload,
@@ -903,7 +903,7 @@ impl Cluster {
                 id: snapshot,
                 position,
                 size,
-            } => node.disk.pieces.push_back(Piece {
+            } => node.disk.pending_chunks.push_back(SnapshotChunk {
                 id: snapshot,
                 position,
                 size,
@@ -919,7 +919,7 @@ impl Cluster {
                 let write = LogWrite::Replace(generation, snapshot);
                 node.disk.log_writes.push_back(write);
                 let OffsetAndEpoch { offset, epoch } = snapshot;
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} replaces its log by snapshot {offset}@{epoch}, generation {}",
                     generation.0
                 ));
@@ -938,7 +938,7 @@ impl Cluster {
                 let value = 1_000_000_000 + u64::from(epoch.0.unsigned_abs());
                 let write = LogWrite::Append(generation, Batch { meta, value });
                 node.disk.log_writes.push_back(write);
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} appends {base_offset} epoch {epoch}: LeaderChange, granting {granting:?}"
                 ));
             }
@@ -976,7 +976,7 @@ impl Cluster {
                 let ids: Vec<_> = record.voters.voters().iter().map(|v| v.key.id).collect();
                 let target = record.reassignment.iter().flat_map(|known| &known.target);
                 let target: Vec<_> = target.map(|key| key.id).collect();
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} appends {} epoch {epoch}: voters {ids:?}, target {target:?}",
                     record.offset
                 ));
@@ -992,7 +992,7 @@ impl Cluster {
                     fetched[0].meta.base_offset,
                     fetched[count - 1].meta.end_offset,
                 );
-                self.note(format!("{id} appends {first}..{end} fetched"));
+                self.trace_line(format!("{id} appends {first}..{end} fetched"));
             }
             Output::Truncate {
                 end_offset,
@@ -1000,7 +1000,7 @@ impl Cluster {
             } => {
                 let write = LogWrite::Truncate(generation, end_offset);
                 node.disk.log_writes.push_back(write);
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} truncates to {end_offset}, generation {}",
                     generation.0
                 ));
@@ -1010,7 +1010,7 @@ impl Cluster {
                 let leader = option(election.leader_id);
                 let voted = option(election.voted.map(|key| key.id));
                 let epoch = election.epoch;
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} persists #{}: epoch {epoch} leader {leader} voted {voted}",
                     seq.0
                 ));
@@ -1021,7 +1021,7 @@ impl Cluster {
                     "high watermark fell"
                 );
                 node.high_watermark = Some(high_watermark);
-                self.note(format!("{id} commits to {high_watermark}"));
+                self.trace_line(format!("{id} commits to {high_watermark}"));
             }
             Output::Become {
                 role,
@@ -1030,22 +1030,22 @@ impl Cluster {
                 reason,
             } => {
                 let leader = option(leader_id);
-                self.note(format!(
+                self.trace_line(format!(
                     "{id} is {role:?}, epoch {epoch} leader {leader}: {reason}"
                 ));
             }
             Output::Conflict { what, from } => {
                 node.conflicts += 1;
-                self.note(format!("{id} CONFLICT with {}: {what}", option(from)));
+                self.trace_line(format!("{id} CONFLICT with {}: {what}", option(from)));
             }
             Output::ShutdownComplete => {
                 node.is_shut_down = true;
-                self.note(format!("{id} shut down"));
+                self.trace_line(format!("{id} shut down"));
             }
         }
     }
 
-    fn note(&mut self, line: String) {
+    fn trace_line(&mut self, line: String) {
         if self.is_tracing {
             self.trace.push(line);
         }

@@ -4,8 +4,8 @@
 use super::*;
 
 pub(super) fn settle(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster) -> bool) {
-    let (mut seen, mut chance) = (Seen::default(), Chance(99));
-    calm_down(cluster, &mut seen, &mut chance, what, |cluster, _| {
+    let (mut seen, mut chance) = (SafetyChecker::default(), Chance(99));
+    run_without_faults(cluster, &mut seen, &mut chance, what, |cluster, _| {
         is_done(cluster)
     });
 }
@@ -32,7 +32,7 @@ pub(super) fn cut_off(cluster: &mut Cluster, ids: &[NodeId]) {
         .retain(|message| !ids.contains(&message.from) && !ids.contains(&message.to));
 }
 
-pub(super) fn others(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
+pub(super) fn other_voters(cluster: &Cluster, leader: NodeId) -> Vec<NodeId> {
     voters_of(cluster, leader)
         .into_iter()
         .filter(|id| *id != leader)
@@ -77,7 +77,7 @@ pub(super) fn has_new_leader(cluster: &Cluster, before: Epoch) -> bool {
 fn voter_that_missed_additions_elects_a_new_voter() {
     let mut cluster = start(3);
     let first = leader(&cluster).expect("a leader");
-    let [second, third] = others(&cluster, first)[..] else {
+    let [second, third] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     let committed = cluster.nodes[&first].high_watermark;
@@ -109,7 +109,7 @@ fn voter_that_missed_additions_elects_a_new_voter() {
 fn removed_voter_still_helps_to_elect_a_leader() {
     let mut cluster = start_with(&[1, 2, 3, 4], 5);
     let first = leader(&cluster).expect("a leader");
-    let [removed, second, third] = others(&cluster, first)[..] else {
+    let [removed, second, third] = other_voters(&cluster, first)[..] else {
         panic!("four voters")
     };
     let key = voter(&cluster, removed).key;
@@ -219,7 +219,7 @@ fn truncated_change_brings_the_voters_before_it_back() {
 fn live_voter_stays_while_the_rest_has_no_majority() {
     let mut cluster = start(10);
     let first = leader(&cluster).expect("a leader");
-    let [dead, live] = others(&cluster, first)[..] else {
+    let [dead, live] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     crash(&mut cluster, &[dead]);

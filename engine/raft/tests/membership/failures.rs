@@ -2,7 +2,7 @@
 //! enough to make it look alive to the leader.
 
 use super::cases::*;
-use super::situations::{insist, is_reached, let_pass, lose, reassign};
+use super::situations::{insist, is_reached, lose, reassign, run_for};
 use super::*;
 
 /// Starts a quorum in which every replica has just fetched. Returns the cluster, the leader and the
@@ -10,10 +10,10 @@ use super::*;
 fn in_sync(voters: &[NodeId], seed: u64) -> (Cluster, NodeId, Vec<NodeId>) {
     let mut cluster = start_with(voters, seed);
     let first = leader(&cluster).expect("a leader");
-    let_pass(&mut cluster, first, 1_500);
+    run_for(&mut cluster, first, 1_500);
     cluster.run(&ALL);
     introduce(&mut cluster);
-    let rest = others(&cluster, first);
+    let rest = other_voters(&cluster, first);
     (cluster, first, rest)
 }
 
@@ -45,7 +45,7 @@ fn outcome(
 ) -> Result<Offset, VoterChangeError> {
     for _ in 0..100 {
         match ask(cluster) {
-            Err(VoterChangeError::NotReady) => let_pass(cluster, leader, 100),
+            Err(VoterChangeError::NotReady) => run_for(cluster, leader, 100),
             other => return other,
         }
     }
@@ -134,13 +134,13 @@ fn step_of_a_cancel_waits_for_a_majority_of_its_voters() {
     settle(&mut cluster, "no step", |cluster| {
         voters_of(cluster, first) == [1, 2, 4]
     });
-    let_pass(&mut cluster, first, 500);
+    run_for(&mut cluster, first, 500);
     cut_off(&mut cluster, &rest);
     let cancelled = request(&mut cluster, first, |raft, now, out| {
         raft.cancel_reassignment(now, out)
     });
     cancelled.expect("a leader").expect("a cancel");
-    let_pass(&mut cluster, first, 4_000);
+    run_for(&mut cluster, first, 4_000);
     assert_eq!(voters_of(&cluster, first), [1, 2, 4]);
     assert_commits(&mut cluster, first);
     cluster.cut_off.clear();

@@ -45,7 +45,7 @@ pub(super) fn is_reached(cluster: &Cluster, ids: &[NodeId]) -> bool {
 }
 
 /// Runs the cluster until the clock of replica `id` has advanced by at least `ms`.
-pub(super) fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
+pub(super) fn run_for(cluster: &mut Cluster, id: NodeId, ms: u64) {
     let since = cluster.nodes[&id].now;
     settle(cluster, "time stands still", |cluster| {
         cluster.nodes[&id].now.ms_since(since) >= ms
@@ -56,7 +56,7 @@ pub(super) fn let_pass(cluster: &mut Cluster, id: NodeId, ms: u64) {
 pub(super) fn lose(cluster: &mut Cluster, leader: NodeId, id: NodeId) {
     crash(cluster, &[id]);
     let fetch_timeout_ms = cluster.nodes[&leader].config.fetch_timeout_ms;
-    let_pass(cluster, leader, fetch_timeout_ms * 2);
+    run_for(cluster, leader, fetch_timeout_ms * 2);
 }
 
 /// Conformance 264. Checks that a restarted voter uses the newest voter set in its log, even if
@@ -69,7 +69,7 @@ fn restarted_voter_counts_the_voters_of_its_log() {
         has_caught_up(cluster, first, 4)
     });
     let four = VoterChange::Add(voter(&cluster, 4));
-    let rest = others(&cluster, first);
+    let rest = other_voters(&cluster, first);
     change_by(&mut cluster, first, &four).expect("an addition");
     cut_off(&mut cluster, &rest);
     cluster.run(&[first]);
@@ -84,7 +84,7 @@ fn restarted_voter_counts_the_voters_of_its_log() {
 fn voter_that_is_to_go_does_not_take_over() {
     let mut cluster = start(21);
     let first = leader(&cluster).expect("a leader");
-    let [leaving, staying] = others(&cluster, first)[..] else {
+    let [leaving, staying] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     settle(&mut cluster, "4 lags", |cluster| {
@@ -166,7 +166,7 @@ fn reassignment_survives_a_new_leader_a_cancel_and_a_new_target_at_each_step() {
     }
 }
 
-/// Returns whether the cluster has a leader, to which `calm_down` periodically reports the
+/// Returns whether the cluster has a leader, to which `run_without_faults` periodically reports the
 /// replicas' endpoints.
 fn introduced(cluster: &Cluster) -> bool {
     leader(cluster).is_some()
@@ -177,7 +177,7 @@ fn introduced(cluster: &Cluster) -> bool {
 fn corrected_address_keeps_the_target() {
     let mut cluster = start(30);
     let first = leader(&cluster).expect("a leader");
-    let [second, third] = others(&cluster, first)[..] else {
+    let [second, third] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     lose(&mut cluster, first, 6);
@@ -204,7 +204,7 @@ fn corrected_address_keeps_the_target() {
 fn new_disk_does_not_count_under_the_old_id() {
     let mut cluster = start(31);
     let first = leader(&cluster).expect("a leader");
-    let [second, third] = others(&cluster, first)[..] else {
+    let [second, third] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     crash(&mut cluster, &[third]);
@@ -219,7 +219,7 @@ fn new_disk_does_not_count_under_the_old_id() {
     cut_off(&mut cluster, &[second, 4, 5, 6]);
     let before = cluster.nodes[&first].high_watermark;
     assert!(cluster.append(first));
-    let_pass(&mut cluster, first, 400);
+    run_for(&mut cluster, first, 400);
     assert_eq!(cluster.nodes[&first].high_watermark, before);
 }
 
@@ -229,7 +229,7 @@ fn new_disk_does_not_count_under_the_old_id() {
 fn id_of_a_lost_disk_stands_for_the_new_one() {
     let mut cluster = start(36);
     let first = leader(&cluster).expect("a leader");
-    let third = others(&cluster, first)[1];
+    let third = other_voters(&cluster, first)[1];
     crash(&mut cluster, &[third]);
     cluster.dead.clear();
     cluster.add(third, &[], ElectionState::default());
@@ -253,7 +253,7 @@ fn id_of_a_lost_disk_stands_for_the_new_one() {
 fn removed_voter_does_not_depose_a_leader_that_others_hear() {
     let mut cluster = start_with(&[1, 2, 3, 4], 32);
     let first = leader(&cluster).expect("a leader");
-    let [removed, second, _] = others(&cluster, first)[..] else {
+    let [removed, second, _] = other_voters(&cluster, first)[..] else {
         panic!("four voters")
     };
     let key = voter(&cluster, removed).key;
@@ -284,7 +284,7 @@ fn removed_voter_does_not_depose_a_leader_that_others_hear() {
 fn removed_voter_keeps_no_leader_in_office() {
     let mut cluster = start_with(&[1, 2, 3, 4], 33);
     let first = leader(&cluster).expect("a leader");
-    let [removed, second, third] = others(&cluster, first)[..] else {
+    let [removed, second, third] = other_voters(&cluster, first)[..] else {
         panic!("four voters")
     };
     let key = voter(&cluster, removed).key;
@@ -294,7 +294,7 @@ fn removed_voter_keeps_no_leader_in_office() {
     });
     cut_off(&mut cluster, &[second, third]);
     let lease_ms = cluster.nodes[&first].config.fetch_timeout_ms * 9 / 10;
-    let_pass(&mut cluster, first, lease_ms + 100);
+    run_for(&mut cluster, first, lease_ms + 100);
     let now = cluster.nodes[&first].now;
     assert!(!cluster.raft(first).leads_for_sure(now));
 }
@@ -303,7 +303,7 @@ fn removed_voter_keeps_no_leader_in_office() {
 fn dead_voter_goes_before_others_come() {
     let mut cluster = start(34);
     let first = leader(&cluster).expect("a leader");
-    let [live, dead] = others(&cluster, first)[..] else {
+    let [live, dead] = other_voters(&cluster, first)[..] else {
         panic!("three voters")
     };
     lose(&mut cluster, first, dead);
@@ -327,7 +327,7 @@ fn dead_voter_goes_before_others_come() {
 fn single_change_and_reassignment_exclude_each_other() {
     let mut cluster = start(35);
     let first = leader(&cluster).expect("a leader");
-    let second = others(&cluster, first)[0];
+    let second = other_voters(&cluster, first)[0];
     settle(&mut cluster, "4 lags", |cluster| {
         has_caught_up(cluster, first, 4)
     });
@@ -343,7 +343,7 @@ fn single_change_and_reassignment_exclude_each_other() {
         reassign(cluster, &[first, second, 6])
     });
     // The leader removes the voters that it can, then waits for replica 6.
-    let_pass(&mut cluster, first, 500);
+    run_for(&mut cluster, first, 500);
     let length = cluster.voters_records.len();
     let key = voter(&cluster, second).key;
     let refused = change_by(&mut cluster, first, &VoterChange::Remove(key));
@@ -364,7 +364,7 @@ fn voters_move_to_the_log_once_each_is_known_whoever_dies() {
     for fetched in 0..6 {
         let mut cluster = start_configured(&[1, 2, 3], 40 + fetched);
         let first = leader(&cluster).expect("a leader");
-        let [second, third] = others(&cluster, first)[..] else {
+        let [second, third] = other_voters(&cluster, first)[..] else {
             panic!("three voters")
         };
         let mut chance = Chance(fetched + 1);
@@ -450,7 +450,7 @@ fn leader_corrects_its_own_address() {
 fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
     let mut cluster = start_with(&[1, 2, 3, 4], 52);
     let first = leader(&cluster).expect("a leader");
-    let removed = others(&cluster, first)[0];
+    let removed = other_voters(&cluster, first)[0];
     let key = voter(&cluster, removed).key;
     let offset = change_by(&mut cluster, first, &VoterChange::Remove(key)).expect("a removal");
     settle(&mut cluster, "not committed", |cluster| {
@@ -473,7 +473,7 @@ fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
         assert!(rounds < 50, "it stays behind");
         rounds += 1;
         cluster.hand(removed, first, Request::Vote(asked.clone()));
-        let_pass(&mut cluster, first, 200);
+        run_for(&mut cluster, first, 200);
     }
     assert!(rounds > 5, "not at the first request");
     settle(&mut cluster, "no leader", |cluster| {

@@ -12,7 +12,7 @@ const ENOUGH: usize = RESPONSE_RATE_MIN as usize / 10 + 200;
 /// Creates a follower of voter 2 that has fetched once and is waiting for the next response.
 fn follower() -> Replica {
     let mut follower = Replica::voter(3, Some(2), 2);
-    follower.answer_fetch(2, fetched(2, 3, None), &[]);
+    follower.answer_fetch(2, fetch_response(2, 3, None), &[]);
     follower
 }
 
@@ -31,7 +31,7 @@ fn follower_waits_as_long_as_bytes_arrive_and_not_longer() {
     arrive(&mut follower, 30_000, ENOUGH);
     assert_eq!(follower.raft.role(), Role::Follower);
     let batches = [batch(2, 3, 3)];
-    follower.answer_fetch(2, fetched(2, 3, None), &batches);
+    follower.answer_fetch(2, fetch_response(2, 3, None), &batches);
     assert_eq!(
         follower.raft.log_end_offset(),
         Offset(3),
@@ -55,7 +55,7 @@ fn pipelined_fetches_wait_for_a_large_response_before_them() {
     let mut follower = Replica::start(config, 3, Some(2), log_state(&[(1, 0)], 2));
     let goes_on = FetchResponse {
         next_offset: Some(Offset(2)),
-        ..fetched(2, 3, None)
+        ..fetch_response(2, 3, None)
     };
     follower.answer_fetch(2, goes_on, &[]);
     assert!(
@@ -88,7 +88,7 @@ fn error_response_of_the_leader_restarts_no_timer() {
             let error = ErrorCode::KAFKA_STORAGE_ERROR;
             let refused = FetchResponse {
                 error,
-                ..fetched(2, 3, None)
+                ..fetch_response(2, 3, None)
             };
             follower.answer_fetch(2, refused, &[]);
         }
@@ -106,7 +106,7 @@ fn replica_that_is_refused_as_a_voter_waits_instead_of_standing() {
     for _ in 0..20 {
         let refused = FetchResponse {
             error: ErrorCode::INVALID_VOTER_KEY,
-            ..fetched(2, 3, None)
+            ..fetch_response(2, 3, None)
         };
         follower.answer_fetch(2, refused, &[]);
         follower.elapse(1_500);

@@ -40,7 +40,7 @@ fn deliver_all(cluster: &mut Cluster) {
 
 /// Runs the cluster for up to `ms`, stopping after the first step at which `is_over` returns true.
 /// Returns the elapsed milliseconds.
-fn pass(cluster: &mut Cluster, ms: u64, mut is_over: impl FnMut(&mut Cluster) -> bool) -> u64 {
+fn run_for(cluster: &mut Cluster, ms: u64, mut is_over: impl FnMut(&mut Cluster) -> bool) -> u64 {
     for step in 0..ms / STEP_MS {
         let all: Vec<NodeId> = cluster.nodes.keys().copied().collect();
         for id in all {
@@ -55,7 +55,7 @@ fn pass(cluster: &mut Cluster, ms: u64, mut is_over: impl FnMut(&mut Cluster) ->
 }
 
 /// Appends a record at voter 1 and asserts that it commits immediately. Always returns `false`, so
-/// that it can serve as the callback of `pass`.
+/// that it can serve as the callback of `run_for`.
 fn commit_at_1(cluster: &mut Cluster) -> bool {
     assert!(cluster.append(1), "1 does not lead any more");
     run(cluster);
@@ -90,12 +90,12 @@ fn isolated_voter_that_comes_back_disturbs_nobody() {
     let flaps = (0..30).map(|_| (2_000, 200));
     for (off_ms, on_ms) in (0..10).map(|_| (20_000, 1_000)).chain(flaps) {
         cluster.cut_off.push(3);
-        pass(&mut cluster, off_ms, commit_at_1);
+        run_for(&mut cluster, off_ms, commit_at_1);
         cluster.cut_off.clear();
-        pass(&mut cluster, on_ms, commit_at_1);
+        run_for(&mut cluster, on_ms, commit_at_1);
         assert_eq!(cluster.raft(3).epoch(), epoch);
     }
-    pass(&mut cluster, 2_000, commit_at_1);
+    run_for(&mut cluster, 2_000, commit_at_1);
     assert_eq!(
         (leader(&cluster), cluster.raft(1).epoch()),
         (Some(1), epoch)
@@ -168,7 +168,7 @@ fn voter_that_is_an_epoch_ahead_does_not_stay_alone() {
         let known = [1, 2, 3].map(|id| (cluster.raft(id).epoch(), cluster.raft(id).leader_id()));
         known[0].1.is_some() && known.iter().all(|one| *one == known[0])
     };
-    let took_ms = pass(&mut cluster, 20_000, is_whole);
+    let took_ms = run_for(&mut cluster, 20_000, is_whole);
     assert!(took_ms <= 4_000, "{took_ms} ms");
     assert!(cluster.raft(3).epoch() > ahead);
 }
@@ -183,11 +183,11 @@ fn voter_with_an_old_log_puts_nobodys_election_off() {
     for seed in 0..100 {
         let mut cluster = quorum(3, seed);
         cluster.cut_off.push(3);
-        pass(&mut cluster, 1_000, commit_at_1);
+        run_for(&mut cluster, 1_000, commit_at_1);
         let epoch = cluster.raft(1).epoch();
         cluster.crash(1, 0, 0);
         cluster.cut_off.clear();
-        took_ms.push(pass(&mut cluster, 20_000, |cluster| {
+        took_ms.push(run_for(&mut cluster, 20_000, |cluster| {
             leader(cluster).is_some()
         }));
         assert_eq!(leader(&cluster), Some(2));
@@ -218,7 +218,7 @@ fn log_that_parts_is_mended_in_few_rounds_though_each_answer_has_one_batch() {
     while cluster.flush(1) {}
     cluster.crash(1, 0, 0);
     cluster.cut_off.clear();
-    pass(&mut cluster, 10_000, |cluster| leader(cluster).is_some());
+    run_for(&mut cluster, 10_000, |cluster| leader(cluster).is_some());
     let new = leader(&cluster).expect("another leader");
     for _ in 0..100 {
         cluster.append(new);
@@ -226,7 +226,7 @@ fn log_that_parts_is_mended_in_few_rounds_though_each_answer_has_one_batch() {
     run(&mut cluster);
     cluster.trace.clear();
     cluster.start(1);
-    pass(&mut cluster, 3_000, |_| false);
+    run_for(&mut cluster, 3_000, |_| false);
     let cut = format!("1 -> {new} Fetch");
     let lines: Vec<String> = cluster.trace.drain(..).collect();
     let truncations = lines
@@ -286,15 +286,15 @@ fn leader_that_hears_nobody_knows_that_it_may_have_been_replaced() {
         let now = cluster.nodes[&1].now;
         cluster.raft(1).leads_for_sure(now)
     };
-    pass(&mut cluster, 1_000, |_| false);
+    run_for(&mut cluster, 1_000, |_| false);
     // The lease stays valid even while the quorum is idle.
-    pass(&mut cluster, 5_000, |cluster| {
+    run_for(&mut cluster, 5_000, |cluster| {
         assert!(is_sure(cluster));
         false
     });
     cluster.cut_off.push(1);
     let mut was_unsure = false;
-    pass(&mut cluster, 10_000, |cluster| {
+    run_for(&mut cluster, 10_000, |cluster| {
         was_unsure |= !is_sure(cluster);
         let successor = [2, 3]
             .iter()
@@ -314,7 +314,7 @@ fn leader_that_hears_nobody_knows_that_it_may_have_been_replaced() {
 
     // A paused leader finds stale Fetches in its sockets, which must not renew its lease.
     let mut cluster = quorum(3, 1);
-    pass(&mut cluster, 2_000, |_| false);
+    run_for(&mut cluster, 2_000, |_| false);
     cluster.advance(1, 2_500);
     assert!(!is_sure(&cluster));
     run(&mut cluster);

@@ -91,7 +91,7 @@ fn name_of(path: &str, rest: &[&str]) -> String {
 }
 
 /// Maps each situation number to the tests whose markers declare it.
-fn shown() -> BTreeMap<u32, Vec<String>> {
+fn tests_by_situation() -> BTreeMap<u32, Vec<String>> {
     let mut shown: BTreeMap<u32, Vec<String>> = BTreeMap::new();
     for (path, text) in files() {
         let lines: Vec<&str> = text.lines().collect();
@@ -167,7 +167,7 @@ fn up_to_date(page: &str, shown: &BTreeMap<u32, Vec<String>>) -> String {
 fn the_page_names_the_test_of_every_situation() {
     let path = root().join("engine/raft/tests/conformance.md");
     let page = fs::read_to_string(&path).expect("the page");
-    let shown = shown();
+    let shown = tests_by_situation();
     assert!(shown.keys().all(|number| (1..=LAST).contains(number)));
     let right = up_to_date(&page, &shown);
     if std::env::var_os("REWRITE").is_some() {

@@ -73,7 +73,7 @@ fn respond(replica: &mut Replica, (to, id): &Probe, process: &Introduction, lead
     let response = Response::Fetch(FetchResponse {
         error: ErrorCode::FENCED_LEADER_EPOCH,
         leader,
-        ..fetched(0, 0, None)
+        ..fetch_response(0, 0, None)
     });
     replica.act(|raft, now, out| {
         raft.on_introduced(now, to.id, process);
@@ -84,7 +84,7 @@ fn respond(replica: &mut Replica, (to, id): &Probe, process: &Introduction, lead
 #[test]
 fn observer_grants_pre_votes_once_its_leader_is_silent() {
     let mut observer = start(4, Some(1), &[]);
-    observer.answer_fetch(1, fetched(1, 1, Some(3)), &[]);
+    observer.answer_fetch(1, fetch_response(1, 1, Some(3)), &[]);
     let asked = VoteRequest {
         voter: Some(key(4)),
         ..pre_vote_request(2, 1, at(3, 1))
@@ -139,7 +139,7 @@ fn leader_that_responds_only_as_a_bootstrap_server_is_asked_for_its_address() {
             } else if is_probe(to.id) {
                 respond(&mut observer, &(to, id), &process(1, 2, 7), leader.clone());
             } else {
-                let response = Response::Fetch(fetched(1, 1, Some(3)));
+                let response = Response::Fetch(fetch_response(1, 1, Some(3)));
                 observer
                     .act(|raft, now, out| raft.on_response(now, to.id, id, &response, &[], out));
             }

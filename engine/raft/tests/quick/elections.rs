@@ -145,7 +145,7 @@ fn follower_refuses_pre_votes_once_it_has_fetched_and_grants_them_once_the_leade
         replica.vote(request.clone()).granted,
         "before the first Fetch"
     );
-    replica.answer_fetch(2, fetched(2, 2, None), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, None), &[]);
     assert!(!replica.vote(request.clone()).granted, "after it");
     assert!(replica.end(2, 2, &[3, 1]).error.is_none());
     assert!(
@@ -166,10 +166,10 @@ fn follower_refuses_pre_votes_once_it_has_fetched_and_grants_them_once_the_leade
 #[test]
 fn follower_grants_pre_votes_once_its_leader_says_that_it_does_not_lead() {
     let mut replica = Replica::voter(2, Some(2), 3);
-    replica.answer_fetch(2, fetched(2, 2, None), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, None), &[]);
     let resigned = FetchResponse {
         error: ErrorCode::NOT_LEADER_OR_FOLLOWER,
-        ..fetched(2, 2, None)
+        ..fetch_response(2, 2, None)
     };
     replica.answer_fetch(2, resigned, &[]);
     assert!(replica.vote(pre_vote_request(3, 2, at(3, 1))).granted);
@@ -196,10 +196,10 @@ fn peer_without_pre_votes_is_asked_for_a_vote() {
 fn lost_election_is_repeated_long_before_the_election_timeout() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
-    replica.answer_all(|_| Some(granted(1)));
+    replica.answer_all(|_| Some(granted_vote(1)));
     assert_eq!(replica.raft.role(), Role::Candidate);
     replica.answer_all(|_| {
-        let Response::Vote(vote) = granted(2) else {
+        let Response::Vote(vote) = granted_vote(2) else {
             unreachable!()
         };
         let refused = VoteResponse {
@@ -219,7 +219,7 @@ fn lost_election_is_repeated_long_before_the_election_timeout() {
 #[test]
 fn epoch_with_none_above_it_is_refused_in_answers_too() {
     let mut replica = Replica::voter(2, Some(2), 3);
-    replica.answer_fetch(2, fetched(2, i32::MAX, None), &[]);
+    replica.answer_fetch(2, fetch_response(2, i32::MAX, None), &[]);
     assert_eq!(replica.raft.epoch(), Epoch(2));
     assert_eq!(replica.conflicts(), 1);
 }
@@ -410,7 +410,7 @@ fn broken_disk_acknowledges_nothing_more() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     replica.act(|raft, now, out| raft.on_storage_failed(now, out));
-    let response = Response::Fetch(fetched(2, 2, None));
+    let response = Response::Fetch(fetch_response(2, 2, None));
     let batches = [batch(3, 5, 2)];
     replica.act(|raft, now, out| raft.on_response(now, from, id, &response, &batches, out));
     replica.elapse(60_000);
@@ -425,7 +425,7 @@ fn broken_disk_acknowledges_nothing_more() {
 #[test]
 fn refusal_of_an_address_that_the_leader_has_left_is_no_sign_of_its_death() {
     let mut replica = Replica::voter(3, Some(2), 5);
-    replica.answer_fetch(2, fetched(2, 3, None), &[]);
+    replica.answer_fetch(2, fetch_response(2, 3, None), &[]);
     let sent = replica.take_sent();
     let (_, old_fetch, _) = sent.last().expect("the next Fetch").clone();
     let moved = Endpoint {

@@ -235,12 +235,12 @@ fn parked_fetches_end_with_the_leadership_and_forgotten_ones_are_never_answered(
 fn fetch_waits_until_the_leadership_is_durable() {
     let mut leader = Replica::voter(1, None, 3);
     leader.elapse(5_000);
-    leader.answer_all(|_| Some(granted(1)));
+    leader.answer_all(|_| Some(granted_vote(1)));
     let (from, id, _) = leader.take_sent().pop().expect("a Vote");
     let (now, mut out) = (leader.now, Outputs::new());
     leader
         .raft
-        .on_response(now, from, id, &granted(2), &[], &mut out);
+        .on_response(now, from, id, &granted_vote(2), &[], &mut out);
     assert_eq!(leader.raft.role(), Role::Leader);
     assert!(leader.raft.append(now, 1).is_err());
     let request = Request::Fetch(fetch_request(2, 2, at(1, 1)));
@@ -271,8 +271,8 @@ fn leader_of_five_resigns_when_only_one_voter_fetches() {
     let voters = config(1, &[1, 2, 3, 4, 5]);
     let mut leader = Replica::start(voters, 1, None, log_state(&[(1, 0)], 3));
     leader.elapse(5_000);
-    leader.answer_all(|_| Some(granted(1)));
-    leader.answer_all(|_| Some(granted(2)));
+    leader.answer_all(|_| Some(granted_vote(1)));
+    leader.answer_all(|_| Some(granted_vote(2)));
     assert_eq!(leader.raft.role(), Role::Leader);
     let fetch = |leader: &mut Replica, id| drop(leader.fetch(fetch_request(id, 2, at(3, 1))));
     for _ in 0..10 {
@@ -355,7 +355,7 @@ fn observer_is_told_how_far_behind_it_is() {
     observer.elapse(5);
     let answer = FetchResponse {
         lag: Some(lag(Some(25))),
-        ..fetched(2, 2, None)
+        ..fetch_response(2, 2, None)
     };
     observer.answer_fetch(2, answer, &[]);
     let following = observer.raft.following().expect("a leader");
@@ -368,7 +368,7 @@ fn observer_is_told_how_far_behind_it_is() {
 /// epoch 1 and 5..8 from epoch 2.
 fn follower_with_commits() -> Replica {
     let mut replica = Replica::voter(2, Some(2), 5);
-    replica.answer_fetch(2, fetched(2, 2, Some(5)), &[batch(5, 8, 2)]);
+    replica.answer_fetch(2, fetch_response(2, 2, Some(5)), &[batch(5, 8, 2)]);
     assert_eq!(replica.raft.high_watermark(), Some(Offset(5)));
     assert_eq!(replica.raft.flushed_offset(), Offset(8));
     replica
@@ -385,7 +385,7 @@ fn divergence_below_the_high_watermark_keeps_the_log() {
     {
         let response = FetchResponse {
             diverging: Some(diverging),
-            ..fetched(2, 2, Some(5))
+            ..fetch_response(2, 2, Some(5))
         };
         replica.answer_fetch(2, response, &[]);
         assert_eq!(replica.conflicts(), round + 1, "{diverging:?}");
@@ -411,7 +411,7 @@ fn divergence_below_the_log_start_keeps_the_log() {
         let mut replica = Replica::start(config(1, &[1, 2, 3]), 2, Some(2), log.clone());
         let response = FetchResponse {
             diverging: Some(diverging),
-            ..fetched(2, 2, None)
+            ..fetch_response(2, 2, None)
         };
         replica.answer_fetch(2, response, &[]);
         assert_eq!((replica.truncations(), replica.conflicts()), (0, 1));
@@ -424,7 +424,7 @@ fn divergence_above_the_high_watermark_truncates() {
     let mut replica = follower_with_commits();
     let response = FetchResponse {
         diverging: Some(at(5, 1)),
-        ..fetched(2, 2, Some(5))
+        ..fetch_response(2, 2, Some(5))
     };
     replica.answer_fetch(2, response, &[]);
     assert_eq!(replica.raft.log_end_offset(), Offset(5));
@@ -444,7 +444,7 @@ fn divergence_without_anything_to_cut_does_not_loop() {
     let mut replica = follower_with_commits();
     let response = FetchResponse {
         diverging: Some(at(8, 2)),
-        ..fetched(2, 2, Some(5))
+        ..fetch_response(2, 2, Some(5))
     };
     replica.answer_fetch(2, response, &[]);
     assert_eq!((replica.conflicts(), replica.truncations()), (1, 0));
@@ -457,12 +457,12 @@ fn divergence_without_anything_to_cut_does_not_loop() {
 #[test]
 fn high_watermark_neither_falls_nor_is_forgotten_nor_passes_the_log() {
     let mut replica = follower_with_commits();
-    replica.answer_fetch(2, fetched(2, 2, Some(4)), &[]);
-    replica.answer_fetch(2, fetched(2, 2, None), &[]);
-    replica.answer_fetch(2, fetched(2, 2, Some(-3)), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, Some(4)), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, None), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, Some(-3)), &[]);
     assert_eq!(replica.conflicts(), 3);
     assert_eq!(replica.raft.high_watermark(), Some(Offset(5)));
-    replica.answer_fetch(2, fetched(2, 2, Some(i64::MAX)), &[]);
+    replica.answer_fetch(2, fetch_response(2, 2, Some(i64::MAX)), &[]);
     assert_eq!(replica.raft.high_watermark(), Some(Offset(8)));
 }
 
@@ -475,7 +475,7 @@ fn bad_records_leave_the_log_alone_and_are_asked_for_again() {
     let older = [batch(8, 9, 2), batch(9, 10, 1)];
     let newer = [batch(8, 9, 3)];
     for (round, batches) in [&gap[..], &older, &newer].into_iter().enumerate() {
-        replica.answer_fetch(2, fetched(2, 2, Some(5)), batches);
+        replica.answer_fetch(2, fetch_response(2, 2, Some(5)), batches);
         assert_eq!(replica.raft.log_end_offset(), Offset(8));
         assert_eq!(replica.conflicts(), round + 1);
         replica.elapse(1_300);
@@ -490,7 +490,7 @@ fn follower_that_gets_errors_asks_for_pre_votes_and_goes_back_to_its_leader() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let error = FetchResponse {
         error: ErrorCode::UNKNOWN_SERVER_ERROR,
-        ..fetched(2, 2, None)
+        ..fetch_response(2, 2, None)
     };
     replica.elapse(1_500);
     replica.answer_fetch(2, error, &[]);
@@ -499,7 +499,7 @@ fn follower_that_gets_errors_asks_for_pre_votes_and_goes_back_to_its_leader() {
     replica.answer_all(|_| {
         Some(Response::Vote(VoteResponse {
             error: ErrorCode::NONE,
-            leader: fetched(2, 2, None).leader,
+            leader: fetch_response(2, 2, None).leader,
             granted: false,
         }))
     });
@@ -533,7 +533,7 @@ fn late_answer_to_an_earlier_state_is_ignored() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     replica.begin(3, 3);
-    let response = Response::Fetch(fetched(2, 2, Some(5)));
+    let response = Response::Fetch(fetch_response(2, 2, Some(5)));
     let batches = [batch(3, 5, 2)];
     replica.act(|raft, now, out| raft.on_response(now, from, id, &response, &batches, out));
     assert_eq!(replica.raft.log_end_offset(), Offset(3));
@@ -546,7 +546,7 @@ fn node_that_lost_its_disk_does_not_follow_itself() {
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     let response = Response::Fetch(FetchResponse {
         error: ErrorCode::FENCED_LEADER_EPOCH,
-        ..fetched(1, 7, None)
+        ..fetch_response(1, 7, None)
     });
     replica.act(|raft, now, out| raft.on_response(now, from, id, &response, &[], out));
     assert_eq!(replica.raft.epoch(), Epoch(7));
@@ -564,7 +564,7 @@ fn flush_report_from_before_a_truncation_is_ignored() {
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     let response = Response::Fetch(FetchResponse {
         diverging: Some(at(6, 2)),
-        ..fetched(2, 2, Some(5))
+        ..fetch_response(2, 2, Some(5))
     });
     let (now, mut out) = (replica.now, Outputs::new());
     let raft = &mut replica.raft;
@@ -585,13 +585,13 @@ fn answers_held_for_the_disk_leave_before_a_timer_gives_others() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
     replica.answer_all(|request| match request {
-        Request::Vote(vote) if vote.pre_vote => Some(granted(vote.epoch.0)),
+        Request::Vote(vote) if vote.pre_vote => Some(granted_vote(vote.epoch.0)),
         _ => None,
     });
     let (from, id, _) = replica.take_sent().remove(0);
     let (now, mut out) = (replica.now, Outputs::new());
     let raft = &mut replica.raft;
-    raft.on_response(now, from, id, &granted(2), &[], &mut out);
+    raft.on_response(now, from, id, &granted_vote(2), &[], &mut out);
     assert_eq!(raft.role(), Role::Leader);
     let written = out.iter().find_map(|output| match output {
         Output::PersistElection { seq, .. } => Some(*seq),

@@ -40,7 +40,7 @@ fn elect(mut leader: Replica) -> Replica {
             let Request::Vote(vote) = request else {
                 continue;
             };
-            let response = granted(vote.epoch.0);
+            let response = granted_vote(vote.epoch.0);
             leader.act(|raft, now, out| {
                 raft.on_stamped_response(now, (to, id), empty, &response, &[], Vec::new(), out);
             });
@@ -185,7 +185,7 @@ fn grant_votes(node: &mut Replica, voters: &[NodeId], stamp: Option<Stamp>) {
         if let Request::Vote(vote) = request
             && voters.contains(&to)
         {
-            let response = granted(vote.epoch.0);
+            let response = granted_vote(vote.epoch.0);
             node.act(|raft, now, out| {
                 raft.on_stamped_response(now, (to, id), stamp, &response, &[], Vec::new(), out);
             });

@@ -153,7 +153,7 @@ fn records_of_another_history_are_not_appended_although_they_fit() {
         respond(
             &mut follower,
             Some(stamp),
-            fetched(2, 1, Some(5)),
+            fetch_response(2, 1, Some(5)),
             &[batch(3, 5, 1)],
         );
         assert_eq!(follower.raft.log_end_offset(), Offset(end), "{stamp:?}");
@@ -166,7 +166,7 @@ fn committed_records_are_kept_after_a_start_even_from_a_leader_without_an_id() {
         let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
         let response = FetchResponse {
             diverging: Some(at(1, 1)),
-            ..fetched(2, 2, None)
+            ..fetch_response(2, 2, None)
         };
         respond(&mut follower, None, response, &[]);
         assert_eq!(follower.truncations(), truncations);
@@ -187,7 +187,7 @@ fn follower_of_a_new_quorum_reports_its_id_as_pending_until_it_is_durable() {
         (Some(choosing), true),
         (Some(stamp(5)), true),
     ] {
-        respond(&mut follower, stamp, fetched(2, 1, None), &[]);
+        respond(&mut follower, stamp, fetch_response(2, 1, None), &[]);
         assert_eq!(
             follower.raft.is_storing_history_id(),
             is_pending,
@@ -201,13 +201,18 @@ fn follower_of_a_new_quorum_reports_its_id_as_pending_until_it_is_durable() {
 #[test]
 fn follower_stores_the_id_durably_and_the_committed_offset_lazily() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
-    respond(&mut follower, Some(stamp(5)), fetched(2, 1, Some(3)), &[]);
+    respond(
+        &mut follower,
+        Some(stamp(5)),
+        fetch_response(2, 1, Some(3)),
+        &[],
+    );
     let write = store(&mut follower).expect("the id");
     assert_eq!((write.content.history.id, write.needs_fsync), (5, true));
     respond(
         &mut follower,
         Some(stamp(5)),
-        fetched(2, 1, Some(5)),
+        fetch_response(2, 1, Some(5)),
         &[batch(3, 5, 1)],
     );
     assert_eq!(store(&mut follower), None);
@@ -368,7 +373,12 @@ fn voter_says_that_it_has_a_version_only_after_the_write() {
         wanted_version: 1,
         ..stamp(5)
     };
-    respond(&mut follower, Some(wanting), fetched(2, 1, Some(3)), &[]);
+    respond(
+        &mut follower,
+        Some(wanting),
+        fetch_response(2, 1, Some(3)),
+        &[],
+    );
     let stored = |follower: &Replica| follower.raft.stamp().expect("a stamp").stored_version;
     assert!(follower.raft.next_history_write(follower.now).is_some());
     follower.raft.on_history_written(follower.now, false);
@@ -524,7 +534,15 @@ fn vote_of_an_empty_log_counts_unless_the_own_log_began_under_an_older_release()
         let mut voter = stamp(0);
         voter.landmarks.last_epoch = last_epoch;
         replica.act(|raft, now, out| {
-            raft.on_stamped_response(now, (2, id), Some(voter), &granted(1), &[], Vec::new(), out);
+            raft.on_stamped_response(
+                now,
+                (2, id),
+                Some(voter),
+                &granted_vote(1),
+                &[],
+                Vec::new(),
+                out,
+            );
         });
         assert_eq!(replica.raft.role(), role, "{joined_epoch} {last_epoch:?}");
     }
@@ -566,7 +584,12 @@ fn only_voter_that_was_restored_again_does_not_lead_while_voters_of_its_backup_c
 fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
     let mut follower = knowing(Replica::voter(4, Some(2), 0), 0, 0);
     let serve = |follower: &mut Replica| {
-        respond(follower, None, fetched(2, 4, Some(9)), &[batch(0, 3, 1)]);
+        respond(
+            follower,
+            None,
+            fetch_response(2, 4, Some(9)),
+            &[batch(0, 3, 1)],
+        );
         follower.raft.log_end_offset()
     };
     assert_eq!(serve(&mut follower), Offset(0));

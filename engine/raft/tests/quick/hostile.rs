@@ -265,7 +265,7 @@ struct Victim {
     writes: Vec<ElectionSeq>,
     roles: Vec<Role>,
     /// The pending snapshot write: the snapshot's id and the position to report as stored.
-    piece: Option<(OffsetAndEpoch, u64)>,
+    pending_chunk: Option<(OffsetAndEpoch, u64)>,
     replacements: u32,
 }
 
@@ -284,7 +284,9 @@ impl Victim {
                     let end = self.raft.log_end_offset();
                     self.raft.on_records_sent(replica, token, end);
                 }
-                Output::StoreSnapshot { id, position, .. } => self.piece = Some((id, position + 1)),
+                Output::StoreSnapshot { id, position, .. } => {
+                    self.pending_chunk = Some((id, position + 1))
+                }
                 Output::ReplaceLog { .. } => self.replacements += 1,
                 _ => {}
             }
@@ -294,7 +296,7 @@ impl Victim {
     /// Completes any pending snapshot write with a random outcome: snapshot rejected, chunk stored,
     /// or snapshot fully loaded.
     fn store(&mut self, chance: &mut Chance, out: &mut Outputs) {
-        let Some((id, position)) = self.piece.take() else {
+        let Some((id, position)) = self.pending_chunk.take() else {
             return;
         };
         match chance.below(4) {
@@ -383,7 +385,7 @@ fn no_message_stops_a_replica() {
             sent: Vec::new(),
             writes: Vec::new(),
             roles: Vec::new(),
-            piece: None,
+            pending_chunk: None,
             replacements: 0,
         };
         victim.take(out);

@@ -250,7 +250,7 @@ fn candidate(holders: &[Holder]) -> Replica {
     candidate.act(|raft, now, _| raft.identify(now, rightful(1), &holders));
     candidate.elapse(5_000);
     candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted(vote.epoch.0)),
+        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
         _ => None,
     });
     assert_eq!(candidate.raft.role(), Role::Candidate);
@@ -276,7 +276,7 @@ fn votes_of_strays_and_of_processes_with_other_voters_do_not_count() {
         }
     });
     candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted(vote.epoch.0)),
+        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
         _ => None,
     });
     assert_eq!(candidate.raft.role(), Role::Candidate);
@@ -294,7 +294,7 @@ fn vote_of_the_known_directory_counts_after_its_restart() {
     let restarted = process(2, 2, 8);
     candidate.act(|raft, now, _| raft.on_introduced(now, 2, &restarted));
     candidate.answer_all(|request| match request {
-        Request::Vote(vote) => Some(granted(vote.epoch.0)),
+        Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
         _ => None,
     });
     assert_eq!(candidate.raft.role(), Role::Leader);
@@ -347,7 +347,7 @@ fn answer_probes(replica: &mut Replica, process: &Introduction) {
     replica.elapse(100);
     let response = Response::Fetch(FetchResponse {
         error: ErrorCode::FENCED_LEADER_EPOCH,
-        ..fetched(1, 2, None)
+        ..fetch_response(1, 2, None)
     });
     for output in std::mem::take(&mut replica.done) {
         if let Output::Send { to, id, .. } = output
@@ -400,7 +400,7 @@ fn leader_of_an_earlier_epoch_cannot_stop_a_process_as_a_clone() {
         follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
         let response = FetchResponse {
             error: ErrorCode::DUPLICATE_VOTER,
-            ..fetched(3, epoch, None)
+            ..fetch_response(3, epoch, None)
         };
         follower.answer_fetch(3, response, &[]);
         assert_eq!(follower.raft.is_clone(), is_clone);

@@ -46,7 +46,7 @@ impl Follower {
         let (id, _) = self.in_flight.remove(index);
         let response = Response::Fetch(FetchResponse {
             next_offset: next_offset.map(Offset),
-            ..fetched(2, 2, Some(5))
+            ..fetch_response(2, 2, Some(5))
         });
         let mut out = Outputs::new();
         let replica = &mut self.replica;
@@ -174,7 +174,7 @@ fn session(id: i64, answers: u64, position: OffsetAndEpoch) -> Request {
 
 /// Returns `records_from` and `next_offset` from the response to the Fetch `token`, or `None` if
 /// the leader has not responded yet.
-fn told(leader: &Replica, token: RequestToken) -> Option<(Option<i64>, Option<i64>)> {
+fn response_offsets(leader: &Replica, token: RequestToken) -> Option<(Option<i64>, Option<i64>)> {
     match leader.answer(token)? {
         Response::Fetch(answer) => Some((
             answer.records_from.map(|offset| offset.0),
@@ -211,16 +211,20 @@ fn leader_goes_on_where_its_last_answer_ended_whatever_is_acknowledged() {
     let second = leader.request(session(7, 1, at(4, 2)));
     let third = leader.request(session(7, 1, at(4, 2)));
     append(&mut leader, 6);
-    assert_eq!(told(&leader, first), Some((Some(4), Some(4))));
+    assert_eq!(response_offsets(&leader, first), Some((Some(4), Some(4))));
     append(&mut leader, 1);
-    assert_eq!(told(&leader, second), None, "where it begins is not known");
+    assert_eq!(
+        response_offsets(&leader, second),
+        None,
+        "where it begins is not known"
+    );
     sent(&mut leader, first, 9);
-    assert_eq!(told(&leader, second), Some((Some(9), Some(9))));
+    assert_eq!(response_offsets(&leader, second), Some((Some(9), Some(9))));
     sent(&mut leader, second, 11);
-    assert_eq!(told(&leader, third), None, "all is sent");
+    assert_eq!(response_offsets(&leader, third), None, "all is sent");
     leader.request(session(7, 1, at(10, 2)));
     leader.elapse(500);
-    assert_eq!(told(&leader, third), Some((None, Some(11))));
+    assert_eq!(response_offsets(&leader, third), Some((None, Some(11))));
 }
 
 #[test]
@@ -234,8 +238,8 @@ fn newer_high_watermark_takes_one_fetch_of_a_session() {
     assert_eq!(leader.raft.high_watermark(), Some(Offset(4)), "not flushed");
     leader.act(|raft, now, out| raft.on_flushed(now, raft.generation(), Offset(5), out));
     assert_eq!(leader.raft.high_watermark(), Some(Offset(5)));
-    assert_eq!(told(&leader, others[0]), Some((None, Some(5))));
-    assert_eq!(told(&leader, others[1]), None);
+    assert_eq!(response_offsets(&leader, others[0]), Some((None, Some(5))));
+    assert_eq!(response_offsets(&leader, others[1]), None);
 }
 
 #[test]
@@ -245,9 +249,13 @@ fn fetch_of_an_ended_session_says_nothing() {
     leader.request(session(8, 0, at(3, 1)));
     append(&mut leader, 2);
     let late = leader.request(session(7, 1, at(6, 2)));
-    assert_eq!(told(&leader, late), Some((None, None)));
+    assert_eq!(response_offsets(&leader, late), Some((None, None)));
     let back = leader.request(session(8, 1, at(2, 1)));
-    assert_eq!(told(&leader, back), Some((None, None)), "it takes back");
+    assert_eq!(
+        response_offsets(&leader, back),
+        Some((None, None)),
+        "it takes back"
+    );
     let description = leader.raft.describe(leader.now).expect("the leader");
     let end = |id| {
         let voters = description.voters.iter();

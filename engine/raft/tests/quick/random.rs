@@ -8,7 +8,7 @@
 //! The environment variables `FIRST` and `SEEDS` select the first seed and the number of seeds.
 
 use crate::common::Cluster;
-use crate::common::chance::{Chance, Seen, ids, random_step, start_again};
+use crate::common::chance::{Chance, SafetyChecker, ids, random_step, start_again};
 use quorate_raft::*;
 
 const STEPS: u32 = 3_000;
@@ -29,7 +29,7 @@ fn run(seed: u64) -> (usize, usize) {
         cluster.add(id, &[], ElectionState::default());
         cluster.start(id);
     }
-    let mut seen = Seen::default();
+    let mut seen = SafetyChecker::default();
     for _ in 0..STEPS {
         random_step(&mut cluster, &mut chance, false);
         seen.check(&cluster);

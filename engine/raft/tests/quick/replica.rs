@@ -128,11 +128,11 @@ impl Replica {
         let mut replica = self;
         replica.elapse(5_000);
         replica.answer_all(|request| match request {
-            Request::Vote(vote) => Some(granted(vote.epoch.0)),
+            Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
             _ => None,
         });
         replica.answer_all(|request| match request {
-            Request::Vote(vote) => Some(granted(vote.epoch.0)),
+            Request::Vote(vote) => Some(granted_vote(vote.epoch.0)),
             _ => None,
         });
         assert_eq!(replica.raft.role(), Role::Leader);
@@ -312,7 +312,7 @@ impl Replica {
     }
 }
 
-pub fn granted(epoch: i32) -> Response {
+pub fn granted_vote(epoch: i32) -> Response {
     Response::Vote(VoteResponse {
         error: ErrorCode::NONE,
         leader: LeaderInfo {
@@ -357,7 +357,7 @@ pub fn fetch_request(from: NodeId, epoch: i32, position: OffsetAndEpoch) -> Fetc
     }
 }
 
-pub fn fetched(leader: NodeId, epoch: i32, high_watermark: Option<i64>) -> FetchResponse {
+pub fn fetch_response(leader: NodeId, epoch: i32, high_watermark: Option<i64>) -> FetchResponse {
     FetchResponse {
         error: ErrorCode::NONE,
         leader: LeaderInfo {

@@ -117,7 +117,7 @@ const STEP_MS: u64 = 100;
 /// Executes the scenario in `text`, and returns it with the recorded trace replaced by the actual
 /// one.
 fn play(text: &str) -> String {
-    let mut played = Played(String::new());
+    let mut played = Transcript(String::new());
     let mut cluster = Cluster::new(&[], 0);
     for line in text.lines() {
         if line.starts_with("  ") {
@@ -144,15 +144,15 @@ fn play(text: &str) -> String {
 }
 
 /// The scenario's output so far, which is printed on drop if a command panics.
-struct Played(String);
+struct Transcript(String);
 
-impl Played {
+impl Transcript {
     fn line(&mut self, indent: &str, text: &str) {
         self.0.extend([indent, text, "\n"]);
     }
 }
 
-impl Drop for Played {
+impl Drop for Transcript {
     fn drop(&mut self) {
         if std::thread::panicking() {
             println!("{}", self.0);
@@ -211,7 +211,7 @@ fn command(cluster: &mut Cluster, words: &[&str]) {
             move_messages(cluster, words[0], words[1]);
         }
         "break" => {
-            let (from, to) = way(words[1]);
+            let (from, to) = parse_link(words[1]);
             cluster.break_connections(Some(from), to);
         }
         "kill" => each(cluster, argument, |cluster, id| {
@@ -418,18 +418,18 @@ fn live(cluster: &mut Cluster, ms: u64, among: &[NodeId]) {
     }
 }
 
-fn way(text: &str) -> (NodeId, NodeId) {
+fn parse_link(text: &str) -> (NodeId, NodeId) {
     let (from, to) = text.split_once("->").expect("a way such as 1->2");
     (ids(from)[0], ids(to)[0])
 }
 
 fn send(cluster: &mut Cluster, text: &str, request: &[&str]) {
-    let (from, to) = way(text);
+    let (from, to) = parse_link(text);
     cluster.hand(from, to, parse_request(from, request));
 }
 
 fn answer(cluster: &mut Cluster, text: &str, answer: &[&str]) {
-    let (from, to) = way(text);
+    let (from, to) = parse_link(text);
     let (response, records) = parse_response(answer);
     let is_asked = |message: &Message| {
         let is_way = message.from == to && message.to == from;
@@ -448,7 +448,7 @@ fn answer(cluster: &mut Cluster, text: &str, answer: &[&str]) {
 }
 
 fn move_messages(cluster: &mut Cluster, what: &str, text: &str) {
-    let (from, to) = way(text);
+    let (from, to) = parse_link(text);
     let is_request = |m: &Message| matches!(m.payload, Payload::Request(_));
     let is_meant = |m: &Message| matches!(what, "deliver" | "drop") || is_request(m);
     let on_way = |m: &Message| m.from == from && m.to == to && is_meant(m);

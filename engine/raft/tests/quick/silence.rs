@@ -29,13 +29,13 @@ fn follower(notices_silence: bool, stamp: Option<Stamp>) -> Replica {
     replica
 }
 
-fn usual() -> Replica {
+fn default_follower() -> Replica {
     follower(true, Some(Stamp::default()))
 }
 
 fn respond(replica: &mut Replica, stamp: Option<Stamp>, batches: &[BatchMeta]) -> Outputs {
     let (from, id, _) = replica.take_sent().pop().unwrap();
-    let (response, mut out) = (Response::Fetch(fetched(2, 3, None)), Outputs::new());
+    let (response, mut out) = (Response::Fetch(fetch_response(2, 3, None)), Outputs::new());
     replica.raft.on_stamped_response(
         replica.now,
         (from, id),
@@ -70,7 +70,7 @@ fn assert_stands_after(replica: &mut Replica, ms: u64) {
 
 #[test]
 fn follower_asks_for_quick_responses_and_stands_without_them() {
-    let mut replica = usual();
+    let mut replica = default_follower();
     assert!(matches!(&replica.take_sent()[0].2, Request::Fetch(fetch) if fetch.max_wait_ms == 100));
     assert_stands_after(&mut replica, 350);
 }
@@ -95,7 +95,7 @@ fn late_responses_add_time_up_to_the_timeout_and_for_a_minute() {
         (vec![300, 900], 2_000),
         ([&[300], &quiet[..]].concat(), 350),
     ] {
-        let mut replica = usual();
+        let mut replica = default_follower();
         delays
             .iter()
             .for_each(|ms| respond_after(&mut replica, *ms));
@@ -105,25 +105,25 @@ fn late_responses_add_time_up_to_the_timeout_and_for_a_minute() {
 
 #[test]
 fn own_pause_is_no_silence() {
-    let mut replica = usual();
+    let mut replica = default_follower();
     replica.elapse(1_000);
     assert_stands_after(&mut replica, 125);
 }
 
 #[test]
 fn own_slow_disk_is_no_silence() {
-    let mut replica = usual();
+    let mut replica = default_follower();
     respond(&mut replica, Some(Stamp::default()), &[batch(2, 3, 3)]);
     assert_stands_after(&mut replica, 2_000);
 }
 
 #[test]
 fn pause_after_a_refusal_is_no_delay() {
-    let mut replica = usual();
+    let mut replica = default_follower();
     let (from, id, _) = replica.take_sent().pop().unwrap();
     let refusal = Response::Fetch(FetchResponse {
         error: ErrorCode::INVALID_VOTER_KEY,
-        ..fetched(2, 3, None)
+        ..fetch_response(2, 3, None)
     });
     replica.act(|raft, now, out| {
         raft.on_stamped_response(

@@ -41,7 +41,7 @@ struct Node {
     raft: Option<Raft>,
     /// The queue of election state writes. The first entry is being written.
     unsaved: VecDeque<ElectionSeq>,
-    asked: HashMap<RequestToken, (usize, RequestId)>,
+    pending_requests: HashMap<RequestToken, (usize, RequestId)>,
 }
 
 /// A simulated quorum with a shared clock and a queue of scheduled events.
@@ -79,7 +79,7 @@ impl Quorum {
             quorum.nodes.push(Node {
                 raft: Some(raft),
                 unsaved: VecDeque::new(),
-                asked: HashMap::new(),
+                pending_requests: HashMap::new(),
             });
             let index = quorum.nodes.len() - 1;
             quorum.carry_out(index, out);
@@ -87,7 +87,7 @@ impl Quorum {
         quorum
     }
 
-    fn later(&mut self, after: u64, event: Event) {
+    fn schedule(&mut self, after: u64, event: Event) {
         self.due
             .push(Reverse((self.now + after, self.events.len())));
         self.events.push(Some(event));
@@ -97,7 +97,7 @@ impl Quorum {
         if let Some(seq) = self.nodes[node].unsaved.front().copied() {
             let (least, most) = self.save_ms;
             let takes = self.chance.between(least * MS, most * MS);
-            self.later(takes, Event::Saved(node, seq));
+            self.schedule(takes, Event::Saved(node, seq));
         }
     }
 
@@ -108,7 +108,7 @@ impl Quorum {
             match output {
                 Output::Send { to, id, request } => {
                     let other = usize::try_from(to.id - 1).expect("voters only");
-                    self.later(TRAVEL, Event::Request(node, other, id, request));
+                    self.schedule(TRAVEL, Event::Request(node, other, id, request));
                 }
                 Output::Respond { token, response } => self.respond(node, token, response, None),
                 Output::RespondFetch {
@@ -125,12 +125,12 @@ impl Quorum {
                 }
                 Output::AppendLeaderChange { .. } | Output::AppendFetched { .. } => {
                     let end = raft.log_end_offset();
-                    self.later(MS, Event::Flushed(node, generation, end));
+                    self.schedule(MS, Event::Flushed(node, generation, end));
                 }
                 Output::Truncate {
                     end_offset,
                     generation,
-                } => self.later(MS, Event::Flushed(node, generation, end_offset)),
+                } => self.schedule(MS, Event::Flushed(node, generation, end_offset)),
                 Output::PersistElection { seq, .. } => {
                     let unsaved = &mut self.nodes[node].unsaved;
                     // The new election state supersedes a queued write that has not started.
@@ -152,9 +152,9 @@ impl Quorum {
         response: Response,
         batch: Option<BatchMeta>,
     ) {
-        let asked = self.nodes[node].asked.remove(&token);
+        let asked = self.nodes[node].pending_requests.remove(&token);
         let (requester, id) = asked.expect("one response for each request");
-        self.later(
+        self.schedule(
             TRAVEL,
             Event::Response(node, requester, id, response, batch),
         );
@@ -173,12 +173,12 @@ impl Quorum {
     fn happen(&mut self, event: Event) {
         match event {
             Event::Request(from, to, id, _) if self.nodes[to].raft.is_none() => {
-                self.later(TRAVEL, Event::Refused(to, from, id));
+                self.schedule(TRAVEL, Event::Refused(to, from, id));
             }
             Event::Request(from, to, id, request) => {
                 let token = RequestToken(self.next_token);
                 self.next_token += 1;
-                self.nodes[to].asked.insert(token, (from, id));
+                self.nodes[to].pending_requests.insert(token, (from, id));
                 self.step(to, |raft, now, out| {
                     raft.on_request(now, token, &request, out);
                 });

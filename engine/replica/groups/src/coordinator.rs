@@ -233,7 +233,7 @@ impl<T> Coordinator<T> {
             .values_mut()
             .filter(|one| one.phase != Phase::Stable)
         {
-            if group.forget(&is_gone) {
+            if group.drop_closed_requests(&is_gone) {
                 self.sweep_at = Instant::earliest([self.sweep_at, group.deadline()]);
             }
         }

@@ -26,9 +26,9 @@ use std::collections::BTreeMap;
 /// Maximum group size, chosen so that the whole assignment fits in a 64 KiB request.
 pub(crate) const MEMBERS_MAX: usize = 500;
 /// The first JoinGroup version in which a new member must obtain an id before joining (KIP-394).
-const ID_REQUIRED_SINCE: i16 = 4;
+const ID_REQUIRED_MIN_VERSION: i16 = 4;
 /// The first JoinGroup version that can tell the group leader to skip the assignment (KIP-814).
-const SKIP_ASSIGNMENT_SINCE: i16 = 9;
+const SKIP_ASSIGNMENT_MIN_VERSION: i16 = 9;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
@@ -55,7 +55,7 @@ pub(crate) struct Group<T> {
 }
 
 /// Returns whether member id `id` was issued after `other`. Ids end in an epoch and a counter.
-fn is_later(id: &str, other: &str) -> bool {
+fn is_issued_after(id: &str, other: &str) -> bool {
     let age = |id: &str| {
         let mut numbers = id.rsplit('-').map(|number| number.parse::<u64>().ok());
         let counter = numbers.next()??;
@@ -130,7 +130,7 @@ impl<T> Group<T> {
     fn check_id(&self, id: &str, instance: Option<&str>) -> Result<(), ErrorCode> {
         let is_it = |one: &Member<T>| instance.is_none() || one.instance() == instance;
         // An earlier leader may have given the instance a newer id without storing it.
-        let is_replaced = |known: &String| !is_later(id, known);
+        let is_replaced = |known: &String| !is_issued_after(id, known);
         if self.members.get(id).is_some_and(is_it) {
             Ok(())
         } else if self.id_of_instance(instance).is_some_and(is_replaced) {
@@ -174,7 +174,7 @@ impl<T> Group<T> {
             Err(error) => return out.push((token, join_error(error, &request.member_id))),
         };
         let is_new = request.member_id.is_empty();
-        if is_new && request.group_instance_id.is_none() && version >= ID_REQUIRED_SINCE {
+        if is_new && request.group_instance_id.is_none() && version >= ID_REQUIRED_MIN_VERSION {
             out.push((token, join_error(ErrorCode::MEMBER_ID_REQUIRED, &new_id)));
             self.pending_ids
                 .insert(new_id, now.plus_ms(ms(request.session_timeout_ms)));
@@ -215,8 +215,8 @@ impl<T> Group<T> {
             return self.rebalance(now, out);
         }
         self.must_store |= is_new;
-        let mut response = self.joined(&id);
-        if assigns && is_new && version >= SKIP_ASSIGNMENT_SINCE {
+        let mut response = self.join_response(&id);
+        if assigns && is_new && version >= SKIP_ASSIGNMENT_MIN_VERSION {
             response.skip_assignment = true;
         } else if assigns && is_new {
             // An older client skips the assignment only if another member appears to lead the
@@ -256,7 +256,7 @@ impl<T> Group<T> {
         Ok(id.clone())
     }
 
-    fn joined(&self, id: &str) -> JoinGroupResponse {
+    fn join_response(&self, id: &str) -> JoinGroupResponse {
         let shown = if id == self.assignor {
             self.members.len()
         } else {
@@ -334,7 +334,7 @@ impl<T> Group<T> {
         out.extend(
             waiting
                 .into_iter()
-                .map(|(token, id)| (token, self.joined(&id).into())),
+                .map(|(token, id)| (token, self.join_response(&id).into())),
         );
     }
 
@@ -456,7 +456,7 @@ impl<T> Group<T> {
 
     /// Drops the pending requests of closed connections, so that those members' sessions can expire
     /// again. Returns whether any were dropped.
-    pub(crate) fn forget(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
+    pub(crate) fn drop_closed_requests(&mut self, is_gone: &impl Fn(&T) -> bool) -> bool {
         let waiting = self
             .members
             .values_mut()

@@ -6,7 +6,7 @@
 //! were current. It then waits briefly for a second, empty record to reach the other voters. That
 //! record brings them the new high watermark, so a new user can log in at any of them.
 
-use super::access_import::{AccessImport, append, late, refused};
+use super::access_import::{AccessImport, append, refused, timeout_refusal};
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{Refusal, features_response, not_leader};
@@ -76,11 +76,11 @@ impl PendingRequests for AccessChanges {
 }
 
 fn refuse(requester: Requester, request: &ApiRequest, refusal: &Refusal) -> Answer {
-    requester.answer(requester.refusal(request, refusal.error, &refusal.message))
+    requester.answer(requester.error_response(request, refusal.error, &refusal.message))
 }
 
 /// Returns whether the request asks to move users and ACL rules into the log.
-pub(super) fn is_switch(request: &UpdateFeaturesRequest) -> bool {
+pub(super) fn is_import_request(request: &UpdateFeaturesRequest) -> bool {
     matches!(&request.feature_updates[..], [one] if one.feature.starts_with(ACCESS_FEATURE))
 }
 
@@ -93,7 +93,12 @@ pub(super) fn is_for_log(cx: &Context, requester: Requester) -> bool {
 
 impl AccessChanges {
     /// Handles a request that changes users or ACL rules.
-    pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
+    pub(super) fn handle_request(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: ApiRequest,
+    ) {
         let Some(guard) = cx
             .broker
             .options
@@ -140,7 +145,9 @@ impl AccessChanges {
     fn check_may_take(&self, cx: &Context) -> Result<(), Refusal> {
         match (cx.broker.takes_appends(cx.replica), self.waiting.len()) {
             (false, _) => Err(not_leader()),
-            (true, WAITING_MAX..) => Err(late("too many changes are pending. Retry this change")),
+            (true, WAITING_MAX..) => Err(timeout_refusal(
+                "too many changes are pending. Retry this change",
+            )),
             (true, _) => Ok(()),
         }
     }
@@ -178,14 +185,15 @@ impl AccessChanges {
         for mut change in std::mem::take(&mut self.waiting) {
             let (raft, is_late) = (cx.replica.raft(), change.deadline <= cx.now.instant);
             let step = match change.step {
-                Step::Gate(checksum) => {
-                    (self.import.advance_switch(cx, checksum, is_late)).map(|end| match end {
-                        Some(end) => {
-                            Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into())
-                        }
-                        None => Step::Gate(checksum),
-                    })
-                }
+                Step::Gate(checksum) => (self
+                    .import
+                    .advance_requested_import(cx, checksum, is_late))
+                .map(|end| match end {
+                    Some(end) => {
+                        Step::Commit(end, features_response(&[ACCESS_FEATURE], Ok(())).into())
+                    }
+                    None => Step::Gate(checksum),
+                }),
                 Step::Commit(end, response) if Some(end) <= raft.high_watermark() => {
                     change.deadline = cx.now.instant.plus_ms(PROPAGATION_WAIT_MS);
                     let is_alone = raft.voters().len() == 1;
@@ -197,7 +205,7 @@ impl AccessChanges {
                     };
                     Ok(Step::Propagate(end, response))
                 }
-                Step::Commit(..) if is_late => Err(late(
+                Step::Commit(..) if is_late => Err(timeout_refusal(
                     "a majority has not stored the change yet. It takes effect if it is committed",
                 )),
                 step => Ok(step),
@@ -217,7 +225,7 @@ impl AccessChanges {
     }
 
     /// Advances the import of users and ACL rules, starting it automatically in a new quorum.
-    pub(super) fn follow_import(&mut self, cx: &mut Context) {
+    pub(super) fn advance_import(&mut self, cx: &mut Context) {
         self.import.step(cx);
     }
 }

@@ -38,21 +38,21 @@ pub(crate) struct AccessFeed {
     /// Whether any version of the access tables is known to be committed since the node started.
     knows_committed: bool,
     /// The access tables last seen at the end of the log, including a partial import.
-    seen: Tables,
+    last_seen_tables: Tables,
     generation: Option<Generation>,
     /// An exclusive upper bound on the offsets of user and ACL records.
     records_end: Offset,
     /// The latest time at which the local log is known to have been caught up with a leader.
     caught_up_at: Option<Instant>,
     /// A leader high watermark that the local log has not reached yet, and when it was received.
-    awaited: Option<(Offset, Instant)>,
+    awaited_high_watermark: Option<(Offset, Instant)>,
     /// The log end offset at the moment when a node with stale access tables caught up.
     caught_up_end: Option<Offset>,
     followed_at: Instant,
     /// Messages received before this time may be stale, because the process was paused.
     stale_until: Instant,
     /// The oldest access control generation that includes all changes made by other leaders.
-    valid_from: u64,
+    oldest_valid_generation: u64,
 }
 
 impl AccessFeed {
@@ -80,14 +80,20 @@ impl AccessFeed {
     #[inline]
     pub(super) fn is_outdated(&self, origin: Origin) -> bool {
         let checked = origin.slot.access().generation;
-        checked != 0 && u64::from(checked) < self.valid_from
+        checked != 0 && u64::from(checked) < self.oldest_valid_generation
     }
 
     /// Strips user and ACL data from batches that a consumer reads, starting at offset `from`.
     #[inline]
-    pub(super) fn hide(&self, replica: &Replica, from: Offset, records: &mut [Bytes]) {
+    pub(super) fn redact_access_records(
+        &self,
+        replica: &Replica,
+        from: Offset,
+        records: &mut [Bytes],
+    ) {
         let is_known = self.generation == Some(replica.raft().generation())
-            && (replica.derived_state()).is_some_and(|log| is_same(&log.access, &self.seen));
+            && (replica.derived_state())
+                .is_some_and(|log| is_same(&log.access, &self.last_seen_tables));
         if from < self.records_end || !is_known {
             for part in records {
                 *part = without_access(std::mem::take(part));
@@ -97,7 +103,7 @@ impl AccessFeed {
 
     /// Brings access control up to date with the log. Call this in every full iteration, and before
     /// responding to an access change.
-    pub(super) fn follow(&mut self, now: Now, replica: &mut Replica, guard: Option<&Guard>) {
+    pub(super) fn sync_with_log(&mut self, now: Now, replica: &mut Replica, guard: Option<&Guard>) {
         let versions = std::mem::take(&mut replica.access_versions).into_iter();
         let replica = &*replica;
         let raft = replica.raft();
@@ -109,10 +115,10 @@ impl AccessFeed {
         let versions = versions.filter(|(generation, ..)| *generation == raft.generation());
         (self.uncommitted).extend(versions.map(|(_, end, tables)| (end, tables)));
         if let Some(log) = replica.derived_state()
-            && (self.generation.is_none() || !is_same(&log.access, &self.seen))
+            && (self.generation.is_none() || !is_same(&log.access, &self.last_seen_tables))
         {
             let end = raft.log_end_offset();
-            self.seen.clone_from(&log.access);
+            self.last_seen_tables.clone_from(&log.access);
             news.newest = log.access.clone().filter(|tables| is_in_use(tables));
             self.uncommitted.push_back((end, news.newest.clone()));
             self.generation = Some(raft.generation());
@@ -133,7 +139,7 @@ impl AccessFeed {
         if news != self.published {
             let generation = guard.map_or(0, |guard| guard.follow_log(&news));
             if is_switched && raft.role() != Role::Leader {
-                self.valid_from = generation;
+                self.oldest_valid_generation = generation;
             }
             self.published = news;
         }
@@ -163,7 +169,9 @@ impl AccessFeed {
             let leads = raft.leads_for_sure(now) && raft.high_watermark().is_some();
             let had_all = raft.behind_ms(now).map(|ms| now.minus_ms(ms));
             // Under full load, a follower may stay slightly behind indefinitely.
-            let reached = self.awaited.take_if(|(awaited, _)| *awaited <= end);
+            let reached = self
+                .awaited_high_watermark
+                .take_if(|(awaited, _)| *awaited <= end);
             let times = [leads.then_some(now), had_all, reached.map(|(_, at)| at)];
             let times = times.into_iter().filter(|at| *at >= Some(self.stale_until));
             self.caught_up_at = times.fold(self.caught_up_at, Option::max);
@@ -171,8 +179,10 @@ impl AccessFeed {
             return false;
         }
         match raft.following().and_then(|it| it.leader_high_watermark) {
-            Some(committed) if committed > end => _ = self.awaited.get_or_insert((committed, now)),
-            _ => self.awaited = None,
+            Some(committed) if committed > end => {
+                _ = self.awaited_high_watermark.get_or_insert((committed, now))
+            }
+            _ => self.awaited_high_watermark = None,
         }
         let is_recent = |at| now.ms_since(at) <= CAUGHT_UP_WITHIN_MS;
         self.knows_committed && self.caught_up_at.is_some_and(is_recent)

@@ -4,7 +4,7 @@
 //! quorum. Each record is appended only after the previous one is committed.
 
 use super::context::Context;
-use super::refusals::{Refusal, named, not_leader};
+use super::refusals::{Refusal, format_ids, not_leader};
 use quorate_raft::{ACCESS_IN_LOG, ErrorCode, Offset, VoterChangeError};
 use quorate_security::{Guard, Import, SecurityError};
 
@@ -22,11 +22,11 @@ pub(super) fn refused(text: impl Into<String>) -> Refusal {
     Refusal::new(ErrorCode::INVALID_UPDATE_VERSION, text)
 }
 
-pub(super) fn late(text: &str) -> Refusal {
+pub(super) fn timeout_refusal(text: &str) -> Refusal {
     Refusal::new(ErrorCode::REQUEST_TIMED_OUT, text)
 }
 
-fn failed(error: SecurityError) -> Refusal {
+fn security_refusal(error: SecurityError) -> Refusal {
     refused(error.to_string())
 }
 
@@ -60,7 +60,7 @@ fn check_followers(cx: &Context) -> Result<(), Refusal> {
         ids => Err(refused(format!(
             "these nodes run Kafka, or a release before 0.4.0: {}. Upgrade them, or remove them \
              permanently",
-            named(ids)
+            format_ids(ids)
         ))),
     }
 }
@@ -73,7 +73,7 @@ impl AccessImport {
     /// Advances an import that a client requested. Nothing is changed until all checks have passed.
     ///
     /// Once the import is fully appended, returns the offset that the high watermark must reach.
-    pub(super) fn advance_switch(
+    pub(super) fn advance_requested_import(
         &mut self,
         cx: &mut Context,
         checksum: i64,
@@ -87,7 +87,7 @@ impl AccessImport {
         self.failure.take().map_or(Ok(()), Err)?;
         if self.is_running() {
             return match is_late {
-                true => Err(late(
+                true => Err(timeout_refusal(
                     "the import of users and ACLs is still in progress. Try again",
                 )),
                 false => Ok(None),
@@ -102,7 +102,7 @@ impl AccessImport {
         match cx.replica.prepare_log_version(cx.now, ACCESS_IN_LOG) {
             Ok(()) => {
                 let import = guard.begin_import(Some(cx.now.wall_ms));
-                self.running = Some((import.map_err(failed)?, Offset(0)));
+                self.running = Some((import.map_err(security_refusal)?, Offset(0)));
                 self.step(cx);
                 Ok(None)
             }
@@ -111,9 +111,9 @@ impl AccessImport {
             Err(VoterChangeError::Unsupported(ids)) => Err(refused(format!(
                 "these voters have not confirmed that they read log version {ACCESS_IN_LOG}: {}. \
                  Start them with release 0.4.0 or later, and try again",
-                named(&ids)
+                format_ids(&ids)
             ))),
-            Err(_) => Err(late(
+            Err(_) => Err(timeout_refusal(
                 "a voter change or a leader change is in progress. Try again",
             )),
         }
@@ -127,12 +127,15 @@ impl AccessImport {
         };
         let bootstraps = !self.has_tried_bootstrap
             && !self.is_running()
-            && cx.replica.may_begin_with_access()
+            && cx.replica.should_auto_import_access()
             && guard.has_users_or_rules();
         self.has_tried_bootstrap |= bootstraps;
         let begun = bootstraps.then(|| {
             check_followers(cx)?;
-            self.running = Some((guard.begin_import(None).map_err(failed)?, Offset(0)));
+            self.running = Some((
+                guard.begin_import(None).map_err(security_refusal)?,
+                Offset(0),
+            ));
             Ok(())
         });
         if let Err(refusal) = begun
@@ -156,7 +159,7 @@ impl AccessImport {
         };
         let log = cx.replica.derived_state().ok_or_else(not_leader)?;
         let edits = import.next_record(guard, log.access.as_deref());
-        let end = append(cx, &edits.map_err(failed)?)?;
+        let end = append(cx, &edits.map_err(security_refusal)?)?;
         self.running = (!is_imported(cx)?).then_some((import, end));
         Ok(())
     }

@@ -5,7 +5,7 @@ use super::context::{Context, Requester};
 use super::final_errors::{
     BatchIdentity, OpenBatches, RefusedBatches, SequenceDecision, is_retriable,
 };
-use super::known_errors::known_error;
+use super::known_errors::error_for_version;
 use crate::replica::{AppendError, ProduceError, Produced, Replica};
 use crate::work::batch_check::{NOT_ADMITTED, ValidationResults};
 use bytes::Bytes;
@@ -58,7 +58,7 @@ impl Refusal {
     fn of_replica(requester: Requester, error: ProduceError) -> Self {
         let version = requester.origin.version;
         Self::new(
-            known_error(ApiKey::Produce, version, error.error_code()),
+            error_for_version(ApiKey::Produce, version, error.error_code()),
             error,
         )
     }
@@ -102,7 +102,7 @@ impl Refusal {
     }
 
     /// Combines `errors` into one rejection, or returns `Ok` if there are none.
-    fn if_any(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
+    fn from_errors(mut errors: impl Iterator<Item = BatchError>) -> Result<(), Self> {
         let first = errors.next().map(Self::of_batch);
         first.map_or(Ok(()), |first| Err(errors.fold(first, Self::naming)))
     }
@@ -146,7 +146,8 @@ impl Admission {
         let now = cx.now;
         let append = |replica: &mut Replica, found| {
             let batch = NewBatch::of_frame(records, requester.origin.frame_bytes);
-            let produced = replica.append_if_met(now, batch, found, validation.keys_of(place));
+            let produced =
+                replica.append_if_conditions_hold(now, batch, found, validation.keys_of(place));
             produced.map_err(|error| Refusal::of_append(requester, error))
         };
         // The sequence numbers of a corrupt batch are unreliable, and its retry may be intact.
@@ -191,7 +192,7 @@ impl Admission {
             .replica
             .derived_state()
             .expect("it has judged the sequence");
-        self.refused.follow(
+        self.refused.sync_with_log(
             now.instant,
             connection,
             epoch,
@@ -301,14 +302,14 @@ fn check_rules<I: Iterator<Item = BatchError>>(
         ));
     }
     if info.codec != Codec::None || cx.broker.options.rules.for_kraft {
-        Refusal::if_any(fault_of())?;
+        Refusal::from_errors(fault_of())?;
     }
     let rules = cx.replica.key_rules();
     if rules.admits.is_some() && cx.replica.logged_machine().is_none() {
         return Err(Refusal::of_replica(requester, ProduceError::NotReady));
     }
     if rules.has_any() && info.codec == Codec::None {
-        Refusal::if_any(rules.refused(records, &mut Decompressor::new()))?;
+        Refusal::from_errors(rules.record_errors(records, &mut Decompressor::new()))?;
     }
     Ok(())
 }

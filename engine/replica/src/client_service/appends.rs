@@ -4,7 +4,7 @@
 use super::broker::Broker;
 use super::checks::{Checks, ConnectionQueue};
 use super::context::{Context, PendingRequests, Requester};
-use super::held::Held;
+use super::held::HeldAppends;
 use super::produce::Commits;
 use crate::replica::{ReadId, Replica};
 use crate::work::batch_check::{BatchCheck, CheckId, ValidationResults};
@@ -16,7 +16,7 @@ use std::mem::take;
 
 #[derive(Default)]
 pub(super) struct Appends {
-    held: Held,
+    held: HeldAppends,
     checks: Checks,
     commits: Commits,
 }
@@ -27,8 +27,8 @@ impl PendingRequests for Appends {
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.held.forget(is_gone);
-        self.checks.forget(is_gone);
+        self.held.drop_closed_requests(is_gone);
+        self.checks.drop_closed_requests(is_gone);
         self.commits.forget(is_gone);
     }
 
@@ -57,7 +57,7 @@ impl Appends {
 
     /// Validates and appends a Produce request, or queues it if it must wait for a worker thread or
     /// an election.
-    pub(super) fn take(
+    pub(super) fn handle_produce(
         &mut self,
         cx: &mut Context,
         requester: Requester,
@@ -77,7 +77,7 @@ impl Appends {
         };
         match validation {
             Some(validation) => self.commits.produce(cx, requester, request, &validation),
-            None => self.checks.hand_out(rules, requester, take(request)),
+            None => self.checks.dispatch_jobs(rules, requester, take(request)),
         }
     }
 
@@ -100,7 +100,7 @@ impl Appends {
             false => self.commits.produce(cx, first, &mut request, validation),
         }
         while let Some((requester, mut request)) = others.pop_front() {
-            self.take(cx, requester, &mut request);
+            self.handle_produce(cx, requester, &mut request);
             if let Some(queue) = self.checks.queue_of(first) {
                 *queue = others;
                 return;
@@ -116,7 +116,7 @@ impl Appends {
             .release(cx.now.instant, cx.replica, cx.broker.refuses_appends);
         if let Some(requests) = released {
             for (requester, mut request) in requests {
-                self.take(cx, requester, &mut request);
+                self.handle_produce(cx, requester, &mut request);
             }
         }
     }

@@ -70,7 +70,7 @@ pub(crate) struct Broker {
     pub(super) refuses_appends: bool,
     pub(super) access: AccessFeed,
     /// The nodes that a reassignment holds back, each with the time at which its wait began.
-    pub(super) held_back: Vec<(NodeId, Instant)>,
+    pub(super) delayed_promotions: Vec<(NodeId, Instant)>,
 }
 
 impl Broker {
@@ -87,7 +87,7 @@ impl Broker {
             lags: false,
             refuses_appends: false,
             access: AccessFeed::default(),
-            held_back: Vec::new(),
+            delayed_promotions: Vec::new(),
         }
     }
 
@@ -102,7 +102,7 @@ impl Broker {
 
     pub(super) fn follow_access(&mut self, now: Now, replica: &mut Replica) {
         let guard = self.options.guard.as_deref();
-        self.access.follow(now, replica, guard);
+        self.access.sync_with_log(now, replica, guard);
         self.review_promotions(now, replica);
     }
 
@@ -140,7 +140,7 @@ impl Broker {
 
     /// Returns an error code unless the topic and partition identify this log. From version 13,
     /// Fetch and Produce identify topics by id only.
-    pub(super) fn topic_fault(
+    pub(super) fn topic_error(
         &self,
         origin: Origin,
         name: &str,
@@ -158,7 +158,7 @@ impl Broker {
     }
 
     /// Returns the node to advertise to clients as the leader, if one is known.
-    pub(super) fn host(&self, leader: &LeaderInfo) -> Option<NodeId> {
+    pub(super) fn advertised_leader(&self, leader: &LeaderInfo) -> Option<NodeId> {
         leader.leader_id.and_then(|id| self.directory.host_of(id))
     }
 
@@ -170,7 +170,8 @@ impl Broker {
             // A leader without a high watermark cannot serve stale data, because its readers wait.
             Role::Leader => self.has_lease || raft.high_watermark().is_none(),
             Role::Follower => {
-                !self.lags && self.host(&raft.leader_info()) == Some(self.identity.node_id)
+                !self.lags
+                    && self.advertised_leader(&raft.leader_info()) == Some(self.identity.node_id)
             }
             _ => false,
         }
@@ -178,7 +179,7 @@ impl Broker {
 
     pub(super) fn leader_id_and_epoch(&self, leader: &LeaderInfo) -> LeaderIdAndEpoch {
         LeaderIdAndEpoch {
-            leader_id: self.host(leader).unwrap_or(-1),
+            leader_id: self.advertised_leader(leader).unwrap_or(-1),
             leader_epoch: leader.epoch,
         }
     }
@@ -197,6 +198,9 @@ impl Broker {
                 rack: None,
             })
         };
-        self.host(leader).and_then(endpoint).into_iter().collect()
+        self.advertised_leader(leader)
+            .and_then(endpoint)
+            .into_iter()
+            .collect()
     }
 }

@@ -10,7 +10,7 @@ use super::configs::{
 };
 use super::context::{Context, PendingRequests, Requester};
 use super::refusals::{
-    Refusal, add_response, code_and_text, features_response, named, not_leader,
+    Refusal, add_response, code_and_text, features_response, format_ids, not_leader,
     reassignment_response, remove_response, target_errors,
 };
 use crate::now::Now;
@@ -35,7 +35,7 @@ use quorate_wire::{KRAFT_VERSION_FEATURE, KRAFT_VERSIONS};
 const WAIT_MAX_MS: u64 = 20_000;
 
 /// Timeout for requests that do not specify one.
-const WAIT_MS: u64 = 10_000;
+const DEFAULT_TIMEOUT_MS: u64 = 10_000;
 
 /// Timeout for a policy change. It is below the CLI's 5 s, so that the user sees what blocked the
 /// change.
@@ -77,7 +77,7 @@ struct Change {
     kind: ChangeKind,
     deadline: Instant,
     /// The offset of the record that makes the change, once it is appended.
-    written: Option<Offset>,
+    record_offset: Option<Offset>,
 }
 
 /// All pending reconfiguration requests.
@@ -193,7 +193,7 @@ impl Changes {
             change: VoterChange::Remove(key),
             acks_early: false,
         };
-        self.take_change(cx, requester, kind, WAIT_MS);
+        self.take_change(cx, requester, kind, DEFAULT_TIMEOUT_MS);
     }
 
     pub(super) fn update_features(
@@ -334,7 +334,7 @@ impl Changes {
             requester,
             kind,
             deadline: cx.now.instant.plus_ms(wait_ms),
-            written: None,
+            record_offset: None,
         };
         cx.replica.on_change_requested();
         self.try_change(cx, change);
@@ -343,7 +343,7 @@ impl Changes {
     /// Submits a change to the Raft core unless it is already appended. Then responds, or keeps the
     /// request for a retry.
     fn try_change(&mut self, cx: &mut Context, mut change: Change) {
-        if change.written.is_none() {
+        if change.record_offset.is_none() {
             // Another request may have made a conflicting change in the meantime.
             if let ChangeKind::Policy { changes, .. } = &change.kind
                 && let Err((error, message)) = with_changes(cx.replica, changes)
@@ -353,11 +353,11 @@ impl Changes {
                     .push(change.respond(Err(Refusal::new(error, message))));
             }
             let written = check_voters(cx, &change.kind).and_then(|()| {
-                carry_out(cx.now, cx.replica, &change.kind)
-                    .map_err(|error| refusal(cx.now, cx.replica, &change.kind, error))
+                execute(cx.now, cx.replica, &change.kind)
+                    .map_err(|error| to_client_error(cx.now, cx.replica, &change.kind, error))
             });
             match written {
-                Ok(offset) => change.written = Some(offset),
+                Ok(offset) => change.record_offset = Some(offset),
                 Err((refusal, may_wait)) => {
                     if !may_wait || change.deadline <= cx.now.instant {
                         cx.responses.push(change.respond(Err(refusal)));
@@ -376,7 +376,7 @@ impl Changes {
                 ..
             }
         );
-        if acks_early || change.written < committed {
+        if acks_early || change.record_offset < committed {
             cx.responses.push(change.respond(Ok(())));
         } else if change.deadline <= cx.now.instant {
             let message = "the change is in the log, but a majority has not stored it yet. It \
@@ -432,11 +432,7 @@ fn check_voters(cx: &mut Context, kind: &ChangeKind) -> Result<(), (Refusal, boo
     Ok(())
 }
 
-fn carry_out(
-    now: Now,
-    replica: &mut Replica,
-    kind: &ChangeKind,
-) -> Result<Offset, VoterChangeError> {
+fn execute(now: Now, replica: &mut Replica, kind: &ChangeKind) -> Result<Offset, VoterChangeError> {
     match kind {
         ChangeKind::Change { change, .. } => replica.change_voters(now, change),
         ChangeKind::Upgrade { .. } => match replica.upgrade_voters(now) {
@@ -510,7 +506,7 @@ fn configured_voters() -> Refusal {
 
 /// Converts a Raft error into the error for the client, and a flag that says whether a retry may
 /// succeed.
-fn refusal(
+fn to_client_error(
     now: Now,
     replica: &Replica,
     kind: &ChangeKind,
@@ -535,7 +531,7 @@ fn refusal(
             format!(
                 "these nodes are locked, so they could not lead: {}. Their log output says which \
                  users or ACLs they lack. Run quorate security copy on those nodes, and try again",
-                named(&locked)
+                format_ids(&locked)
             ),
         ),
         VoterChangeError::NotLeader(_) => return (not_leader(), false),
@@ -545,7 +541,7 @@ fn refusal(
             false,
             "the voter set is already stored in the log, so no upgrade is needed".to_owned(),
         ),
-        VoterChangeError::Unsupported(ids) => return unsupported(replica, kind, &ids),
+        VoterChangeError::Unsupported(ids) => return unsupported_refusal(replica, kind, &ids),
         VoterChangeError::NotReady => (ErrorCode::REQUEST_TIMED_OUT, true, not_ready(now, replica)),
         VoterChangeError::Reassigning => (
             ErrorCode::REASSIGNMENT_IN_PROGRESS,
@@ -573,7 +569,7 @@ fn refusal(
         VoterChangeError::NotCaughtUp if matches!(kind, ChangeKind::Reassign { .. }) => (
             ErrorCode::INVALID_REPLICA_ASSIGNMENT,
             true,
-            unclear_target(now, replica, kind),
+            ambiguous_target_message(now, replica, kind),
         ),
         VoterChangeError::NotCaughtUp => (
             ErrorCode::REQUEST_TIMED_OUT,
@@ -612,14 +608,14 @@ fn not_ready(now: Now, replica: &Replica) -> String {
         ids => format!(
             "nodes {} do not respond to the leader, so nothing was changed. Check that they run, \
              and try again",
-            named(ids)
+            format_ids(ids)
         ),
     }
 }
 
 /// Returns the error message for a reassignment in which a target node's data directory is
 /// ambiguous.
-fn unclear_target(now: Now, replica: &Replica, kind: &ChangeKind) -> String {
+fn ambiguous_target_message(now: Now, replica: &Replica, kind: &ChangeKind) -> String {
     let has_two = |id: &NodeId| replica.raft().has_two_directories(now.instant, *id);
     match kind {
         ChangeKind::Reassign { target, .. } if target.iter().any(has_two) => {
@@ -634,8 +630,8 @@ fn unclear_target(now: Now, replica: &Replica, kind: &ChangeKind) -> String {
     .to_owned()
 }
 
-fn unsupported(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal, bool) {
-    let named = named(ids);
+fn unsupported_refusal(replica: &Replica, kind: &ChangeKind, ids: &[NodeId]) -> (Refusal, bool) {
+    let named = format_ids(ids);
     let is_upgrade = match kind {
         ChangeKind::Reassign { .. } => !replica.raft().has_voters_in_log(),
         _ => matches!(kind, ChangeKind::Upgrade { .. }),
@@ -692,12 +688,15 @@ fn invalid_voters(now: Now, replica: &Replica, kind: &ChangeKind) -> (Refusal, b
     let message = if target.is_empty() {
         "the list of new voters is empty".to_owned()
     } else if unknown.is_empty() {
-        format!("the list of new voters has an id twice: {}", named(target))
+        format!(
+            "the list of new voters has an id twice: {}",
+            format_ids(target)
+        )
     } else {
         format!(
             "nodes {} do not fetch from the leader. Start them first, with the cluster id of this \
              quorum",
-            named(&unknown)
+            format_ids(&unknown)
         )
     };
     let mut refusal = Refusal::new(ErrorCode::INVALID_REPLICA_ASSIGNMENT, message);

@@ -26,7 +26,7 @@ const INLINE_COMPRESSED_MAX: usize = 64 * 1024;
 
 /// Maximum number of jobs at the worker thread, enough to keep it busy. Further jobs stay queued
 /// here, where they can be dropped if their connection closes.
-const HANDED_OUT_MAX: usize = 4;
+const DISPATCHED_JOBS_MAX: usize = 4;
 
 /// Number of dispatched jobs after which the per-connection fairness counters are reset.
 const FAIRNESS_PERIOD: u32 = 256;
@@ -44,7 +44,7 @@ pub(super) struct Checks {
     queues: HashMap<ConnectionKey, ConnectionQueue>,
     ready: VecDeque<BatchCheck>,
     /// Jobs dispatched per connection since the fairness counters were last reset.
-    served: HashMap<ConnectionKey, u32>,
+    dispatch_counts: HashMap<ConnectionKey, u32>,
     /// Total jobs dispatched since the fairness counters were last reset.
     total_served: u32,
     handed_out: HashMap<CheckId, ConnectionKey>,
@@ -78,7 +78,7 @@ impl Checks {
     }
 
     /// Drops the queued requests of closed connections. None of them has been appended.
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+    pub(super) fn drop_closed_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         let queues = &mut self.queues;
         queues.retain(|_, line| !is_gone(line.first));
         let handed_out = &mut self.handed_out;
@@ -106,7 +106,7 @@ impl Checks {
         self.queues.remove(&line)
     }
 
-    pub(super) fn hand_out(
+    pub(super) fn dispatch_jobs(
         &mut self,
         (rules, keys): (BatchRules, KeyRules),
         requester: Requester,
@@ -137,16 +137,16 @@ impl Checks {
     /// everyone else, and the oldest job, so that none starves.
     #[inline]
     pub(super) fn next(&mut self) -> Option<BatchCheck> {
-        if self.handed_out.len() - self.ready.len() >= HANDED_OUT_MAX {
+        if self.handed_out.len() - self.ready.len() >= DISPATCHED_JOBS_MAX {
             return None;
         }
         if self.ready.is_empty() || self.total_served >= FAIRNESS_PERIOD {
-            self.served.clear();
+            self.dispatch_counts.clear();
             self.total_served = 0;
         }
         let served = |check: &BatchCheck| {
             let line = self.handed_out.get(&check.id);
-            let served = line.and_then(|line| self.served.get(line));
+            let served = line.and_then(|line| self.dispatch_counts.get(line));
             served.copied().unwrap_or(0)
         };
         let waiting = self.ready.iter().enumerate();
@@ -156,7 +156,7 @@ impl Checks {
         };
         let check = self.ready.remove(place)?;
         if let Some(line) = self.handed_out.get(&check.id) {
-            *self.served.entry(*line).or_default() += 1;
+            *self.dispatch_counts.entry(*line).or_default() += 1;
         }
         self.total_served += 1;
         Some(check)
@@ -206,7 +206,7 @@ mod tests {
         };
         let mut order = Vec::new();
         for greedy in [0, 1] {
-            checks.hand_out(
+            checks.dispatch_jobs(
                 (rules, KeyRules::default()),
                 requester(greedy),
                 ProduceRequest::default(),
@@ -216,21 +216,21 @@ mod tests {
             let done = next(&mut checks);
             order.push(done);
             let Lane::Loop(greedy) = done else { panic!() };
-            checks.hand_out(
+            checks.dispatch_jobs(
                 (rules, KeyRules::default()),
                 requester(greedy),
                 ProduceRequest::default(),
             );
         }
         assert_eq!(order, [0, 1, 0, 1].map(Lane::Loop));
-        checks.hand_out(
+        checks.dispatch_jobs(
             (rules, KeyRules::default()),
             requester(2),
             ProduceRequest::default(),
         );
         assert_eq!(next(&mut checks), Lane::Loop(2));
         for newcomer in [3, 4, 5] {
-            checks.hand_out(
+            checks.dispatch_jobs(
                 (rules, KeyRules::default()),
                 requester(newcomer),
                 ProduceRequest::default(),
@@ -242,6 +242,6 @@ mod tests {
             [0, 3, 1, 4, 5].map(Lane::Loop),
             "nobody waits for ever"
         );
-        assert!(checks.next().is_none() && checks.served.is_empty());
+        assert!(checks.next().is_none() && checks.dispatch_counts.is_empty());
     }
 }

@@ -3,7 +3,7 @@
 
 use super::broker::Broker;
 use super::context::{Context, Requester};
-use super::refusals::{Refusal, named};
+use super::refusals::{Refusal, format_ids};
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_format::{
@@ -39,7 +39,7 @@ const LIST: i8 = 7;
 pub(super) struct PolicyResponse {
     response: IncrementalAlterConfigsResponse,
     /// The index of the log's topic among the response's resources.
-    place: usize,
+    resource_index: usize,
 }
 
 impl PolicyResponse {
@@ -49,20 +49,20 @@ impl PolicyResponse {
         message: Option<String>,
     ) -> quorate_wire::ApiResponse {
         let mut response = self.response.clone();
-        let result = &mut response.responses[self.place];
+        let result = &mut response.responses[self.resource_index];
         (result.error_code, result.error_message) = (error, message);
         response.into()
     }
 }
 
 /// The error code and message for a rejected configuration request.
-type Refused = (ErrorCode, String);
+type ConfigRejection = (ErrorCode, String);
 
 /// Validates `configs` and returns the log settings that would result from applying them.
 pub(super) fn with_changes(
     replica: &Replica,
     configs: &[AlteredConfig],
-) -> Result<(CleanupPolicy, ConditionSettings), Refused> {
+) -> Result<(CleanupPolicy, ConditionSettings), ConfigRejection> {
     let (mut policy, mut settings) = (replica.cleanup_policy(), replica.condition_settings());
     for config in configs {
         let value = match config.config_operation {
@@ -141,7 +141,7 @@ pub(super) fn check_retention(cx: &mut Context, configs: &[AlteredConfig]) -> Re
     let message = format!(
         "these voters have not confirmed which records retention has removed: {}. Start or remove \
          them, and try again",
-        named(&awaited)
+        format_ids(&awaited)
     );
     Err(Refusal::new(ErrorCode::REQUEST_TIMED_OUT, message))
 }
@@ -176,14 +176,14 @@ pub(super) fn policy_change(
     let is_ours = |one: &AlteredResource| {
         cx.broker.is_log(one.resource_type, &one.resource_name) && is_policy(one)
     };
-    let Some(place) = request.resources.iter().position(is_ours) else {
+    let Some(resource_index) = request.resources.iter().position(is_ours) else {
         cx.respond(requester, response);
         return None;
     };
     let changed = cx
         .broker
-        .changed_policy(cx.replica, &request.resources[place].configs);
-    let result = &mut response.responses[place];
+        .changed_policy(cx.replica, &request.resources[resource_index].configs);
+    let result = &mut response.responses[resource_index];
     let policy = match changed {
         Ok(policy) => {
             (result.error_code, result.error_message) = (ErrorCode::NONE, None);
@@ -202,13 +202,16 @@ pub(super) fn policy_change(
         && (raft.high_watermark().is_some() || !raft.has_voters_in_log());
     let is_set = policy == cx.replica.cleanup_policy()
         && policy == cx.replica.committed_policy()
-        && !sets_conditions(cx.replica, &request.resources[place].configs);
+        && !sets_conditions(cx.replica, &request.resources[resource_index].configs);
     if request.validate_only || is_set && is_current {
         cx.respond(requester, response);
         return None;
     }
-    let response = PolicyResponse { response, place };
-    let changes = request.resources[place].configs.clone();
+    let response = PolicyResponse {
+        response,
+        resource_index,
+    };
+    let changes = request.resources[resource_index].configs.clone();
     Some((changes, response))
 }
 impl Broker {
@@ -242,7 +245,7 @@ impl Broker {
         &self,
         replica: &Replica,
         configs: &[AlteredConfig],
-    ) -> Result<CleanupPolicy, Refused> {
+    ) -> Result<CleanupPolicy, ConfigRejection> {
         let (policy, settings) = with_changes(replica, configs)?;
         let is_shared = self.options.rules.for_kraft;
         if is_shared && policy.cleanup != Cleanup::Keep {
@@ -312,12 +315,12 @@ impl Broker {
         &self,
         replica: &Replica,
         asked: &DescribeConfigsResource,
-    ) -> Result<Vec<DescribedConfig>, Refused> {
+    ) -> Result<Vec<DescribedConfig>, ConfigRejection> {
         let (own, name) = (self.identity.node_id, &asked.resource_name);
         match asked.resource_type {
-            kind if self.is_log(kind, name) => {
-                Ok(described(replica).chain(fixed(replica)).collect())
-            }
+            kind if self.is_log(kind, name) => Ok(described_configs(replica)
+                .chain(read_only_settings(replica))
+                .collect()),
             TOPIC_RESOURCE => Err((
                 ErrorCode::UNKNOWN_TOPIC_OR_PARTITION,
                 "the quorum has no such topic".to_owned(),
@@ -364,7 +367,7 @@ impl Broker {
 }
 
 /// Returns the Kafka topic settings that are read-only in Quorate.
-fn fixed(replica: &Replica) -> [DescribedConfig; 6] {
+fn read_only_settings(replica: &Replica) -> [DescribedConfig; 6] {
     let majority = replica.raft().voters().len() / 2 + 1;
     let keys = [
         ("compression.type", "producer"),
@@ -388,7 +391,7 @@ fn is_policy(resource: &AlteredResource) -> bool {
     configs.any(|config| POLICY_SETTINGS.contains(&config.name.trim()) || is_of_conditions(config))
 }
 
-fn described(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
+fn described_configs(replica: &Replica) -> impl Iterator<Item = DescribedConfig> {
     let all = |policy: CleanupPolicy, conditions: ConditionSettings| {
         policy.settings().into_iter().chain(conditions.settings())
     };

@@ -14,7 +14,7 @@ use quorate_wire::ApiRequest;
 use std::collections::VecDeque;
 
 /// Timeout for confirming leadership, after which the client is told to look for the leader.
-pub(super) const WAIT_MS: u64 = 2_000;
+pub(super) const CONFIRMATION_TIMEOUT_MS: u64 = 2_000;
 
 /// Maximum number of pending requests. Further requests get a retriable error.
 const WAITING_MAX: usize = 16_384;
@@ -62,7 +62,7 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
     };
     let text = "this node could not confirm its leadership with a majority of the voters. Find \
                 the current leader, and try again";
-    requester.answer(requester.refusal(request, error, text))
+    requester.answer(requester.error_response(request, error, text))
 }
 
 /// Returns whether `request` needs leadership confirmation, because a deposed leader would answer
@@ -99,12 +99,17 @@ pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
 }
 impl Confirmations {
     /// Starts a leadership confirmation round and holds `request` until it completes.
-    pub(super) fn take(&mut self, cx: &mut Context, requester: Requester, request: ApiRequest) {
+    pub(super) fn start_confirmation(
+        &mut self,
+        cx: &mut Context,
+        requester: Requester,
+        request: ApiRequest,
+    ) {
         let has_room = self.0.len() < WAITING_MAX;
         let Some(round) = cx.replica.begin_round(cx.now).filter(|_| has_room) else {
             return cx.responses.push(refusal(requester, &request));
         };
-        let deadline = cx.now.instant.plus_ms(WAIT_MS);
+        let deadline = cx.now.instant.plus_ms(CONFIRMATION_TIMEOUT_MS);
         self.0.push_back(Waiting {
             requester,
             request,

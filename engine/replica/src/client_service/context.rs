@@ -31,7 +31,7 @@ impl Context<'_> {
     }
 
     /// Closes the connection, so that the client resends its request and it is authorized again.
-    pub(super) fn hang_up(&mut self, requester: Requester) {
+    pub(super) fn close_connection(&mut self, requester: Requester) {
         let reply = Reply::HangUp(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         self.responses.push(requester.reply(reply));
     }
@@ -76,7 +76,12 @@ impl Requester {
     }
 
     /// Builds a response that fails the whole request. `request` must not be a Produce request.
-    pub(super) fn refusal(self, request: &ApiRequest, error: ErrorCode, text: &str) -> ApiResponse {
+    pub(super) fn error_response(
+        self,
+        request: &ApiRequest,
+        error: ErrorCode,
+        text: &str,
+    ) -> ApiResponse {
         with_error(request, self.origin.version, error, text)
             .expect("only a Produce can lack a response")
     }

@@ -10,7 +10,7 @@ use quorate_wire::find_coordinator::{
 };
 
 /// The first FindCoordinator version that can look up several keys at once.
-const COORDINATORS_SINCE: i16 = 4;
+const MULTI_KEY_MIN_VERSION: i16 = 4;
 
 impl Broker {
     pub(super) fn find_coordinator(
@@ -19,7 +19,7 @@ impl Broker {
         origin: Origin,
         request: FindCoordinatorRequest,
     ) -> FindCoordinatorResponse {
-        if origin.version >= COORDINATORS_SINCE {
+        if origin.version >= MULTI_KEY_MIN_VERSION {
             let keys = request.coordinator_keys.into_iter();
             return FindCoordinatorResponse {
                 coordinators: keys
@@ -54,7 +54,9 @@ impl Broker {
             ..Default::default()
         };
         let node_id = match self.has_groups(replica) {
-            true => self.host(&replica.raft().leader_info()).unwrap_or(-1),
+            true => self
+                .advertised_leader(&replica.raft().leader_info())
+                .unwrap_or(-1),
             false => self.identity.node_id,
         };
         match (key_type, self.endpoint_for(origin, node_id)) {

@@ -102,7 +102,7 @@ impl Broker {
         let is_asked = kind == ListenerKind::Controller && !request.process.is_empty();
         if let Some(own) = replica.raft().introduction().filter(|_| is_asked) {
             let mut own = process_to_wire(own);
-            if let Some(guard) = self.guard_for(requester.origin) {
+            if let Some(guard) = self.access_control_for_peer(requester.origin) {
                 own.client_listeners = guard.own_listeners();
                 own.security_files = guard.reported_files();
             }
@@ -112,7 +112,7 @@ impl Broker {
     }
 
     /// Returns the access control state if the request came from another node.
-    fn guard_for(&self, origin: Origin) -> Option<&Guard> {
+    fn access_control_for_peer(&self, origin: Origin) -> Option<&Guard> {
         self.options
             .guard
             .as_deref()
@@ -120,7 +120,7 @@ impl Broker {
     }
     /// Returns the nodes to advertise to clients. Nodes that have lost contact with the leader are
     /// omitted, because clients would time out on them.
-    fn present_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
+    fn advertised_nodes(&self, now: Now, replica: &Replica) -> Vec<NodeId> {
         let ids = self.directory.iter().map(|(id, _)| id);
         ids.filter(|id| self.is_present(now, replica, *id))
             .collect()
@@ -128,7 +128,7 @@ impl Broker {
 
     /// Pairs each node with its endpoint on the client's listener, skipping nodes without that
     /// listener.
-    fn located(
+    fn with_endpoints(
         &self,
         origin: Origin,
         nodes: Vec<NodeId>,
@@ -199,10 +199,13 @@ impl Broker {
         let version = origin.version;
         let mut leader = replica.raft().leader_info();
         let mut nodes: Vec<_> = self
-            .located(origin, self.present_nodes(now, replica))
+            .with_endpoints(origin, self.advertised_nodes(now, replica))
             .collect();
         // kafka-python never asks again if a response names a leader and lacks its address.
-        if nodes.iter().all(|(id, _)| Some(*id) != self.host(&leader)) {
+        if nodes
+            .iter()
+            .all(|(id, _)| Some(*id) != self.advertised_leader(&leader))
+        {
             leader.leader_id = None;
         }
         // After a start, the stored leader may be long gone.
@@ -212,8 +215,10 @@ impl Broker {
         // empty list. librdkafka accepts an empty list, and may then never connect again.
         let mut error_code = ErrorCode::NONE;
         if let [(only, _)] = nodes[..]
-            && (!has_met_leader || self.host(&leader).is_none())
-            && Self::shown_voters(replica).iter().any(|id| *id != only)
+            && (!has_met_leader || self.advertised_leader(&leader).is_none())
+            && Self::reported_voter_ids(replica)
+                .iter()
+                .any(|id| *id != only)
         {
             if !origin.slot.is_librdkafka() {
                 nodes.clear();
@@ -227,7 +232,7 @@ impl Broker {
         let is_listed = |voter: &NodeId| nodes.iter().any(|(id, _)| id == voter);
         if raft.is_cut_off()
             && leader.leader_id.is_none_or(|id| id == own)
-            && Self::shown_voters(replica).iter().all(is_listed)
+            && Self::reported_voter_ids(replica).iter().all(is_listed)
         {
             nodes.retain(|(id, _)| *id != own);
             leader.leader_id = None;
@@ -262,7 +267,7 @@ impl Broker {
             error_code,
             brokers: brokers.collect(),
             cluster_id: Some(self.cluster_id(replica)),
-            controller_id: self.host(&leader).unwrap_or(-1),
+            controller_id: self.advertised_leader(&leader).unwrap_or(-1),
             topics,
             ..Default::default()
         }
@@ -293,8 +298,8 @@ impl Broker {
     }
 
     fn topic_metadata(&self, now: Now, replica: &Replica, leader: &LeaderInfo) -> MetadataTopic {
-        let voters = Self::shown_voters(replica);
-        let leader_id = self.host(leader);
+        let voters = Self::reported_voter_ids(replica);
+        let leader_id = self.advertised_leader(leader);
         let error_code = if leader_id.is_some() {
             ErrorCode::NONE
         } else {
@@ -397,12 +402,15 @@ impl Broker {
             // Other nodes expect the endpoint of each node's first client listener.
             (ENDPOINT_TYPE_BROKER, Lane::Controllers) => {
                 let first = |id| Some((id, self.directory.get(id)?.clone()));
-                let nodes = self.present_nodes(now, replica).into_iter();
-                (self.host(&leader), nodes.filter_map(first).collect())
+                let nodes = self.advertised_nodes(now, replica).into_iter();
+                (
+                    self.advertised_leader(&leader),
+                    nodes.filter_map(first).collect(),
+                )
             }
             (ENDPOINT_TYPE_BROKER, _) => {
-                let nodes = self.located(origin, self.present_nodes(now, replica));
-                (self.host(&leader), nodes.collect())
+                let nodes = self.with_endpoints(origin, self.advertised_nodes(now, replica));
+                (self.advertised_leader(&leader), nodes.collect())
             }
             (ENDPOINT_TYPE_CONTROLLER, Lane::Controllers) => {
                 let voters = replica.raft().located_voters();
@@ -433,7 +441,7 @@ impl Broker {
                 );
             }
         };
-        let guard = self.guard_for(origin);
+        let guard = self.access_control_for_peer(origin);
         // A node without security cannot tell other nodes from clients.
         let is_for_node =
             lane == Lane::Controllers && request.endpoint_type == ENDPOINT_TYPE_BROKER;

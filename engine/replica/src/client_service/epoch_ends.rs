@@ -5,7 +5,7 @@
 //! need this confirmation before they resume.
 
 use super::broker::Broker;
-use super::reads::epoch_fault;
+use super::reads::epoch_error;
 use crate::replica::Replica;
 use quorate_raft::{Epoch, ErrorCode, Offset, OffsetAndEpoch, Role};
 use quorate_wire::offset_for_leader_epoch::{
@@ -48,13 +48,13 @@ fn end_of_epoch(
         Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
     } else if !serves_reads {
         Err(ErrorCode::NOT_LEADER_OR_FOLLOWER)
-    } else if let Some(fault) = epoch_fault(replica, asked.current_leader_epoch) {
+    } else if let Some(fault) = epoch_error(replica, asked.current_leader_epoch) {
         Err(fault)
     } else if raft.role() == Role::Follower && asked.leader_epoch >= raft.last_epoch() {
         // This follower stands in for a leader that serves no clients. The client may have read
         // further on another node.
-        end_beyond(raft.last_epoch(), asked.leader_epoch)
-    } else if raft.last_epoch() < raft.epoch() && has_not_heard(replica) {
+        unseen_epoch_end(raft.last_epoch(), asked.leader_epoch)
+    } else if raft.last_epoch() < raft.epoch() && lacks_leader_high_watermark(replica) {
         // The local log may still diverge from the leader's.
         Err(ErrorCode::OFFSET_NOT_AVAILABLE)
     } else if let Some(high_watermark) = raft.high_watermark() {
@@ -85,14 +85,14 @@ fn end_of_epoch(
 
 /// Returns whether this replica is a follower that has not yet received its leader's high
 /// watermark.
-fn has_not_heard(replica: &Replica) -> bool {
+fn lacks_leader_high_watermark(replica: &Replica) -> bool {
     let following = replica.raft().following();
     following.is_some_and(|following| following.leader_high_watermark.is_none())
 }
 
 /// Returns a follower's answer for an epoch whose end it has not seen. Its last epoch is reported
 /// as unbounded, because committed records are never lost. A later epoch gets a retriable error.
-fn end_beyond(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, ErrorCode> {
+fn unseen_epoch_end(last: Epoch, asked: Epoch) -> Result<Option<OffsetAndEpoch>, ErrorCode> {
     if asked > last {
         return Err(ErrorCode::OFFSET_NOT_AVAILABLE);
     }

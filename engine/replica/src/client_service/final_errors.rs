@@ -56,7 +56,7 @@ impl BatchIdentity {
 
     /// Returns the number of records in the batch.
     pub(super) fn count(&self) -> i32 {
-        steps(self.numbers.first_sequence, self.numbers.last_sequence).saturating_add(1)
+        sequence_distance(self.numbers.first_sequence, self.numbers.last_sequence).saturating_add(1)
     }
 }
 
@@ -77,10 +77,10 @@ pub(super) fn is_retriable(error: ErrorCode) -> bool {
 }
 
 /// Returns the distance between two sequence numbers, which wrap after 2^31 - 1.
-fn steps(from: i32, to: i32) -> i32 {
+fn sequence_distance(from: i32, to: i32) -> i32 {
     to.wrapping_sub(from) & i32::MAX
 }
 
 fn is_before(sequence: i32, other: i32) -> bool {
-    (1..1 << 30).contains(&steps(sequence, other))
+    (1..1 << 30).contains(&sequence_distance(sequence, other))
 }

@@ -15,19 +15,19 @@ const CHANGES_MAX: usize = 16;
 const DESCRIBES_MAX: usize = 64;
 
 /// A forwarded request that is waiting for the leader's response.
-struct Forwarded {
+struct ForwardedRequest {
     id: u64,
     requester: Requester,
     /// The leader to which the request was forwarded.
     leader: Option<NodeId>,
     /// The fallback response, used if the leader gives no usable one.
-    own: ApiResponse,
+    fallback_response: ApiResponse,
     deadline: Instant,
 }
 
-impl Forwarded {
+impl ForwardedRequest {
     fn is_describe(&self) -> bool {
-        matches!(self.own, ApiResponse::DescribeQuorum(_))
+        matches!(self.fallback_response, ApiResponse::DescribeQuorum(_))
     }
 }
 
@@ -35,7 +35,7 @@ impl Forwarded {
 pub(super) struct Forwards {
     last_id: u64,
     unsent: VecDeque<Forward>,
-    waiting: Vec<Forwarded>,
+    waiting: Vec<ForwardedRequest>,
 }
 
 impl PendingRequests for Forwards {
@@ -51,7 +51,12 @@ impl PendingRequests for Forwards {
 impl Forwards {
     /// Returns whether `request` should be forwarded: it needs the leader, another node is known to
     /// lead, and the in-flight limit allows it.
-    pub(super) fn wants(&self, cx: &Context, requester: Requester, request: &ApiRequest) -> bool {
+    pub(super) fn should_forward(
+        &self,
+        cx: &Context,
+        requester: Requester,
+        request: &ApiRequest,
+    ) -> bool {
         let (is_describe, max) = match request {
             // Clients of a controller listener look for the leader themselves.
             _ if requester.lane == Lane::Controllers => return false,
@@ -83,13 +88,13 @@ impl Forwards {
     }
 
     pub(super) fn take(&mut self, cx: &Context, requester: Requester, request: ApiRequest) {
-        let own = match &request {
+        let fallback_response = match &request {
             ApiRequest::DescribeQuorum(one) => {
                 cx.broker.describe_quorum(cx.now, cx.replica, one).into()
             }
             change => {
                 let Refusal { error, message, .. } = not_leader();
-                requester.refusal(change, error, &message)
+                requester.error_response(change, error, &message)
             }
         };
         self.last_id += 1;
@@ -97,11 +102,11 @@ impl Forwards {
         let leader = info.leader_id;
         let forward = Forward::new(self.last_id, info, request).expect("the leader is known");
         let deadline = cx.now.instant.plus_ms(forward.timeout_ms());
-        self.waiting.push(Forwarded {
+        self.waiting.push(ForwardedRequest {
             id: forward.id,
             requester,
             leader,
-            own,
+            fallback_response,
             deadline,
         });
         self.unsent.push_back(forward);
@@ -113,12 +118,16 @@ impl Forwards {
 
     pub(super) fn on_response(&mut self, id: u64, response: Option<ApiResponse>) -> Option<Answer> {
         let at = self.waiting.iter().position(|one| one.id == id)?;
-        let Forwarded { requester, own, .. } = self.waiting.swap_remove(at);
+        let ForwardedRequest {
+            requester,
+            fallback_response,
+            ..
+        } = self.waiting.swap_remove(at);
         let is_of_use = |response: &ApiResponse| match response {
             ApiResponse::DescribeQuorum(quorum) => quorum.leaders_view().is_some(),
-            other => other.api() == own.api(),
+            other => other.api() == fallback_response.api(),
         };
-        Some(requester.answer(response.filter(is_of_use).unwrap_or(own)))
+        Some(requester.answer(response.filter(is_of_use).unwrap_or(fallback_response)))
     }
 
     /// Sends the fallback response for requests that timed out, or whose leader was replaced and
@@ -128,10 +137,11 @@ impl Forwards {
             return;
         }
         let (now, leader) = (cx.now.instant, cx.replica.raft().leader_info().leader_id);
-        let is_late =
-            |one: &mut Forwarded| one.deadline <= now || (leader.is_some() && leader != one.leader);
+        let is_late = |one: &mut ForwardedRequest| {
+            one.deadline <= now || (leader.is_some() && leader != one.leader)
+        };
         for late in self.waiting.extract_if(.., is_late) {
-            cx.respond(late.requester, late.own);
+            cx.respond(late.requester, late.fallback_response);
         }
     }
 }

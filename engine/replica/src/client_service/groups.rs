@@ -7,7 +7,7 @@
 //! non-retriable error.
 
 use super::broker::Broker;
-use super::confirmations::WAIT_MS;
+use super::confirmations::CONFIRMATION_TIMEOUT_MS;
 use super::context::{Context, PendingRequests, Requester};
 use crate::now::Now;
 use crate::replica::Replica;
@@ -35,10 +35,10 @@ const NO_GROUPS: &str = "a log that is shared with Kafka's nodes (records=kraft)
                          groups. Assign the partition in the client instead of subscribing";
 
 /// A response that is held until the high watermark reaches `end` and leadership is confirmed.
-struct Waiting {
+struct PendingResponse {
     requester: Requester,
     /// The error response to send instead if leadership is lost or cannot be confirmed.
-    refusal: ApiResponse,
+    fallback_error: ApiResponse,
     response: ApiResponse,
     /// The number of offsets that this response counts against `WAITING_OFFSETS_MAX`.
     offsets: usize,
@@ -48,13 +48,13 @@ struct Waiting {
     round: Option<(Round, Instant)>,
 }
 
-impl Waiting {
+impl PendingResponse {
     fn timeout(&self) -> Option<Instant> {
         self.round.map(|(_, timeout)| timeout)
     }
 
     fn refuse(self) -> Answer {
-        self.requester.answer(self.refusal)
+        self.requester.answer(self.fallback_error)
     }
 }
 
@@ -63,21 +63,21 @@ pub(super) struct Groups {
     coordinator: Option<Coordinator<Requester>>,
     /// Membership changes that could not be appended yet. Until they are, join, sync and leave
     /// requests get an error.
-    unstored: BTreeMap<String, Vec<u8>>,
-    waiting: VecDeque<Waiting>,
+    unlogged_changes: BTreeMap<String, Vec<u8>>,
+    waiting: VecDeque<PendingResponse>,
     warnings: Throttle,
     /// Rate limit for logging the group requests that are rejected because groups are disabled.
-    refused_members: Throttle,
+    refusal_log_throttle: Throttle,
 }
 
 impl Default for Groups {
     fn default() -> Self {
         Self {
             coordinator: None,
-            unstored: BTreeMap::new(),
+            unlogged_changes: BTreeMap::new(),
             waiting: VecDeque::new(),
             warnings: Throttle::new(1, WARNING_MS),
-            refused_members: Throttle::new(1, WARNING_MS),
+            refusal_log_throttle: Throttle::new(1, WARNING_MS),
         }
     }
 }
@@ -109,7 +109,7 @@ fn refusal_for_member(response: &ApiResponse) -> Option<ApiResponse> {
 
 impl PendingRequests for Groups {
     fn needs_polling(&self) -> bool {
-        !self.waiting.is_empty() || !self.unstored.is_empty()
+        !self.waiting.is_empty() || !self.unlogged_changes.is_empty()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
@@ -119,7 +119,7 @@ impl PendingRequests for Groups {
         }
     }
     fn deadline(&self) -> Option<Instant> {
-        let timeout = self.waiting.front().and_then(Waiting::timeout);
+        let timeout = self.waiting.front().and_then(PendingResponse::timeout);
         Instant::earliest([self.coordinator.as_ref()?.next_deadline(), timeout])
     }
     fn on_leadership_lost(&mut self, _: &Broker, _: &Replica, responses: &mut Vec<Answer>) {
@@ -127,9 +127,9 @@ impl PendingRequests for Groups {
         if let Some(coordinator) = self.coordinator.take() {
             coordinator.close(&mut out);
         }
-        self.unstored.clear();
+        self.unlogged_changes.clear();
         responses.extend(out.into_iter().map(|(to, response)| to.answer(response)));
-        responses.extend(self.waiting.drain(..).map(Waiting::refuse));
+        responses.extend(self.waiting.drain(..).map(PendingResponse::refuse));
     }
 }
 
@@ -151,8 +151,8 @@ impl Groups {
     /// commit.
     fn store_and_send(&mut self, cx: &mut Context, out: Vec<(Requester, ApiResponse)>) {
         let changes = self.coordinator.as_mut().map(Coordinator::take_changes);
-        self.unstored.extend(changes.unwrap_or_default());
-        self.unstored.retain(|group, members| {
+        self.unlogged_changes.extend(changes.unwrap_or_default());
+        self.unlogged_changes.retain(|group, members| {
             let stored = cx.replica.store_group_members(cx.now, group, members);
             if stored == Ok(false) && self.warnings.admit(cx.now.instant).is_some() {
                 tracing::warn!(
@@ -164,15 +164,18 @@ impl Groups {
             }
             stored.is_err()
         });
-        let (end, is_stored) = (cx.replica.group_records_end(), self.unstored.is_empty());
+        let (end, is_stored) = (
+            cx.replica.group_records_end(),
+            self.unlogged_changes.is_empty(),
+        );
         let is_committed = is_stored && cx.replica.raft().high_watermark() >= Some(end);
         for (requester, response) in out {
             match refusal_for_member(&response).filter(|_| !is_committed) {
                 None => cx.respond(requester, response),
-                Some(refusal) if !is_stored => cx.respond(requester, refusal),
-                Some(refusal) => self.waiting.push_back(Waiting {
+                Some(fallback_error) if !is_stored => cx.respond(requester, fallback_error),
+                Some(fallback_error) => self.waiting.push_back(PendingResponse {
                     requester,
-                    refusal,
+                    fallback_error,
                     response,
                     offsets: 1,
                     end,
@@ -189,14 +192,14 @@ impl Groups {
             .as_ref()
             .and_then(Coordinator::next_deadline);
         if let Some(coordinator) = &mut self.coordinator
-            && (due.is_some_and(|due| due <= cx.now.instant) || !self.unstored.is_empty())
+            && (due.is_some_and(|due| due <= cx.now.instant) || !self.unlogged_changes.is_empty())
         {
             let mut out = Vec::new();
             coordinator.on_tick(cx.now.instant, &mut out);
             self.store_and_send(cx, out);
         }
         let until = cx.now.instant;
-        let is_late = |one: &mut Waiting| one.timeout().is_some_and(|at| at <= until);
+        let is_late = |one: &mut PendingResponse| one.timeout().is_some_and(|at| at <= until);
         let leads = cx.replica.raft().role() == Role::Leader;
         while let Some(high_watermark) = cx.replica.raft().high_watermark().filter(|_| leads) {
             self.on_commit(cx, high_watermark);
@@ -211,8 +214,9 @@ impl Groups {
     /// passed.
     pub(super) fn on_commit(&mut self, cx: &mut Context, high_watermark: Offset) {
         let is_confirmed = |(round, _)| cx.replica.raft().is_confirmed(round);
-        let is_true =
-            |one: &mut Waiting| one.end <= high_watermark && one.round.is_none_or(is_confirmed);
+        let is_true = |one: &mut PendingResponse| {
+            one.end <= high_watermark && one.round.is_none_or(is_confirmed)
+        };
         while let Some(done) = self.waiting.pop_front_if(is_true) {
             cx.responses.push(done.requester.answer(done.response));
         }
@@ -269,11 +273,15 @@ impl Groups {
                         .replica
                         .begin_round(cx.now)
                         .expect("only a leader coordinates");
-                    (round, at.plus_ms(WAIT_MS))
+                    (round, at.plus_ms(CONFIRMATION_TIMEOUT_MS))
                 });
-                self.waiting.push_back(Waiting {
+                self.waiting.push_back(PendingResponse {
                     requester,
-                    refusal: requester.refusal(&request, ErrorCode::NOT_COORDINATOR, NOT_NOW),
+                    fallback_error: requester.error_response(
+                        &request,
+                        ErrorCode::NOT_COORDINATOR,
+                        NOT_NOW,
+                    ),
                     response,
                     offsets: match &request {
                         ApiRequest::OffsetFetch(request) => request.groups.len().max(1),
@@ -317,7 +325,7 @@ impl Groups {
                 return Some(fetch_offsets(&none, "", version, request).into());
             }
             _ if !has_groups => {
-                if let Some(suppressed) = self.refused_members.admit(cx.now.instant) {
+                if let Some(suppressed) = self.refusal_log_throttle.admit(cx.now.instant) {
                     tracing::info!(suppressed, "refused {}: {NO_GROUPS}", request.api());
                 }
                 (ErrorCode::GROUP_AUTHORIZATION_FAILED, NO_GROUPS)
@@ -336,7 +344,7 @@ impl Groups {
             _ if is_loading() => (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW),
             _ => return None,
         };
-        Some(requester.refusal(request, error, text))
+        Some(requester.error_response(request, error, text))
     }
 }
 

@@ -16,7 +16,7 @@ const HOLD_MAX_MS: u64 = 1_000;
 
 /// Appends held during a leadership transfer. The connections' request budget bounds their size.
 #[derive(Default)]
-pub(super) struct Held {
+pub(super) struct HeldAppends {
     /// When to stop holding appends. Set from the start of a transfer until a leader is known.
     until: Option<Instant>,
     /// The held requests. Validation results are not kept, because another node may end up serving
@@ -24,7 +24,7 @@ pub(super) struct Held {
     requests: VecDeque<(Requester, ProduceRequest)>,
 }
 
-impl Held {
+impl HeldAppends {
     pub(super) fn len(&self) -> usize {
         self.requests.len()
     }
@@ -33,7 +33,7 @@ impl Held {
         self.until.filter(|_| !self.requests.is_empty())
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+    pub(super) fn drop_closed_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.requests.retain(|(requester, _)| !is_gone(*requester));
     }
 

@@ -10,7 +10,7 @@ use quorate_raft::{Instant, NodeId};
 use std::collections::VecDeque;
 
 /// Maximum number of tracked connections. The oldest is evicted first.
-const SEEN_MAX: usize = 1024;
+const TRACKED_CONNECTIONS_MAX: usize = 1024;
 
 /// How long a connection is tracked. By default, a live client refreshes its metadata every five
 /// minutes.
@@ -19,7 +19,7 @@ const KEEP_MS: u64 = 600_000;
 const CHECK_MS: u64 = 1_000;
 
 /// An admin client's connection, and the controller that the client probably knows.
-struct Seen {
+struct AdminConnection {
     requester: Requester,
     controller: Option<NodeId>,
     at: Instant,
@@ -27,57 +27,63 @@ struct Seen {
 
 #[derive(Default)]
 pub(super) struct IdleAdmins {
-    seen: VecDeque<Seen>,
+    connections: VecDeque<AdminConnection>,
     next_check: Instant,
 }
 
 impl PendingRequests for IdleAdmins {
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
-        self.seen.retain(|one| !is_gone(one.requester));
+        self.connections.retain(|one| !is_gone(one.requester));
     }
 
     fn deadline(&self) -> Option<Instant> {
-        (!self.seen.is_empty()).then_some(self.next_check)
+        (!self.connections.is_empty()).then_some(self.next_check)
     }
 }
 
 impl IdleAdmins {
     /// Tracks a librdkafka admin connection on ApiVersions or Metadata. Both count, because some
     /// connections never send Metadata.
-    pub(super) fn note(&mut self, cx: &Context, requester: Requester) {
+    pub(super) fn track_connection(&mut self, cx: &Context, requester: Requester) {
         if !requester.origin.slot.is_librdkafka_admin() || requester.lane == Lane::Controllers {
             return;
         }
-        (self.seen).retain(|one| one.requester.connection() != requester.connection());
-        if self.seen.len() == SEEN_MAX {
-            self.seen.pop_front();
+        (self.connections).retain(|one| one.requester.connection() != requester.connection());
+        if self.connections.len() == TRACKED_CONNECTIONS_MAX {
+            self.connections.pop_front();
         }
-        self.seen.push_back(Seen {
+        self.connections.push_back(AdminConnection {
             requester,
-            controller: cx.broker.host(&cx.replica.raft().leader_info()),
+            controller: cx
+                .broker
+                .advertised_leader(&cx.replica.raft().leader_info()),
             at: cx.now.instant,
         });
     }
 
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
         let now = cx.now.instant;
-        if self.seen.is_empty() || now < self.next_check {
+        if self.connections.is_empty() || now < self.next_check {
             return;
         }
         self.next_check = now.plus_ms(CHECK_MS);
-        self.seen.retain(|one| now.ms_since(one.at) < KEEP_MS);
+        self.connections
+            .retain(|one| now.ms_since(one.at) < KEEP_MS);
         // The client would keep its controller if the next response named none.
-        let Some(leader) = cx.broker.host(&cx.replica.raft().leader_info()) else {
+        let Some(leader) = cx
+            .broker
+            .advertised_leader(&cx.replica.raft().leader_info())
+        else {
             return;
         };
-        self.seen.retain(|one| {
+        self.connections.retain(|one| {
             let is_there = |id| id == leader || cx.broker.is_present(cx.now, cx.replica, id);
             if one.controller.is_some_and(is_there) || now.ms_since(one.at) < CHECK_MS {
                 return true;
             }
             let mut requester = one.requester;
             requester.origin.slot = requester.origin.slot.answered();
-            cx.hang_up(requester);
+            cx.close_connection(requester);
             false
         });
     }

@@ -18,7 +18,7 @@ use quorate_wire::get_key::{GetKeyRequest, GetKeyResponse};
 use std::collections::{HashMap, VecDeque};
 
 /// Timeout for a key read, after which the client gets a retriable error.
-const WAIT_MS: u64 = 2_000;
+const READ_TIMEOUT_MS: u64 = 2_000;
 
 /// Interval at which blocked reads are retried.
 const RETRY_MS: u64 = 5;
@@ -27,7 +27,7 @@ const RETRY_MS: u64 = 5;
 const WAITING_MAX: usize = 16_384;
 
 /// The largest value that is still sent while response memory is low.
-const SMALL_BYTES: usize = 4 << 10;
+const SMALL_VALUE_BYTES: usize = 4 << 10;
 
 #[derive(Clone, Copy)]
 struct KeyRead {
@@ -80,7 +80,7 @@ impl KeyReads {
             return cx.respond(requester, refusal(error, "the quorum has no such topic"));
         }
         let wait_ms = if self.waiting.len() < WAITING_MAX {
-            WAIT_MS
+            READ_TIMEOUT_MS
         } else {
             0
         };
@@ -131,7 +131,7 @@ impl KeyReads {
             });
         }
         let response = match batch {
-            Ok(batch) => found(cx.replica, room, state, &batch),
+            Ok(batch) => response_with_value(cx.replica, room, state, &batch),
             Err(ErrorCode::CORRUPT_MESSAGE) => refusal(ErrorCode::CORRUPT_MESSAGE, UNREADABLE),
             Err(_) => refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE),
         };
@@ -163,7 +163,7 @@ impl KeyReads {
                 },
             ) => match cx.replica.read_batch_at(offset) {
                 CommittedRead::Records(batches) => {
-                    Some(found(cx.replica, room, state, &batches[0]))
+                    Some(response_with_value(cx.replica, room, state, &batches[0]))
                 }
                 CommittedRead::Pending(id) => {
                     self.reading.insert(id, read);
@@ -221,7 +221,7 @@ fn offsets(replica: &Replica, state: KeyState) -> GetKeyResponse {
 
 /// Builds a GetKey response with the value from `batch`. A compressed batch is sent whole, so that
 /// the client decompresses it instead of the event loop.
-fn found(
+fn response_with_value(
     replica: &Replica,
     room: &mut AnswerRoom,
     state: KeyState,
@@ -240,7 +240,7 @@ fn found(
     let Some((value, is_batch)) = value else {
         return refusal(ErrorCode::KAFKA_STORAGE_ERROR, UNREADABLE);
     };
-    if room.last == 0 || room.plenty == 0 && value.len() > SMALL_BYTES {
+    if room.last == 0 || room.plenty == 0 && value.len() > SMALL_VALUE_BYTES {
         let text = "the leader's memory for responses is full. Try again";
         return refusal(ErrorCode::OFFSET_NOT_AVAILABLE, text);
     }

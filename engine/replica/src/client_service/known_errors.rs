@@ -10,7 +10,7 @@ use quorate_wire::hints::UNKNOWN_PRODUCER_ID;
 use quorate_wire::produce::ProducePartitionResponse;
 
 /// Returns `error`, or a substitute if `version` of `api` predates that error code.
-pub(super) fn known_error(api: ApiKey, version: i16, error: ErrorCode) -> ErrorCode {
+pub(super) fn error_for_version(api: ApiKey, version: i16, error: ErrorCode) -> ErrorCode {
     let (since, before) = match (api, error) {
         // KIP-112
         (ApiKey::Produce, ErrorCode::KAFKA_STORAGE_ERROR) => (4, ErrorCode::NOT_LEADER_OR_FOLLOWER),

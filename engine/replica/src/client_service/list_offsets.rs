@@ -2,8 +2,8 @@
 //! lookups are queued for a search on disk.
 
 use super::context::{Context, PendingRequests, Requester};
-use super::known_errors::known_error;
-use super::reads::epoch_fault;
+use super::known_errors::error_for_version;
+use super::reads::epoch_error;
 use quorate_raft::{ErrorCode, Offset};
 use quorate_storage::TimeQuery;
 use quorate_wire::ApiKey;
@@ -75,7 +75,7 @@ impl Searches {
 }
 
 fn for_client(requester: Requester, error: ErrorCode) -> ErrorCode {
-    known_error(ApiKey::ListOffsets, requester.origin.version, error)
+    error_for_version(ApiKey::ListOffsets, requester.origin.version, error)
 }
 
 /// Returns whether the response could be changed by records that are committed later.
@@ -148,7 +148,7 @@ impl Searches {
         if !cx.broker.serves_reads(cx.replica) {
             return Err(ErrorCode::NOT_LEADER_OR_FOLLOWER);
         }
-        epoch_fault(cx.replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
+        epoch_error(cx.replica, asked.current_leader_epoch).map_or(Ok(()), Err)?;
         let end = cx
             .replica
             .latest_offset()

@@ -107,7 +107,7 @@ impl Commits {
         validation: &ValidationResults,
     ) {
         if cx.is_outdated(requester) {
-            return cx.hang_up(requester);
+            return cx.close_connection(requester);
         }
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
@@ -119,7 +119,7 @@ impl Commits {
             let mut partitions = Few::with_capacity(topic.partition_data.len());
             for partition in &mut topic.partition_data {
                 let checked = (validation, batches.len());
-                let fault = cx.broker.topic_fault(
+                let fault = cx.broker.topic_error(
                     requester.origin,
                     &topic.name,
                     topic.topic_id,
@@ -130,7 +130,8 @@ impl Commits {
                     .as_deref()
                     .filter(|_| fault.is_none())
                     .and_then(BatchIdentity::of);
-                let taken = match fault.or_else(|| node_fault(cx.broker, cx.replica, request.acks))
+                let taken = match fault
+                    .or_else(|| request_level_error(cx.broker, cx.replica, request.acks))
                 {
                     Some(error) => Err(Refusal::bare(error)),
                     None => self
@@ -275,12 +276,13 @@ impl Commits {
         for (partition, batch) in append.results() {
             let Some(batch) = batch else { continue };
             let error = partition.error_code;
-            if self
-                .admission
-                .open
-                .holds_back(arrived, requester.connection(), &batch, error)
-            {
-                hold_back(partition);
+            if self.admission.open.must_withhold_error(
+                arrived,
+                requester.connection(),
+                &batch,
+                error,
+            ) {
+                make_error_retriable(partition);
             } else if requester.origin.slot.is_kafka_python() {
                 adapt_for_kafka_python(partition, batch.count());
             }
@@ -356,7 +358,7 @@ impl Commits {
             } else if batch.is_some() && !is_retriable(partition.error_code) {
                 // This error was waiting for its own record or an earlier append, whose outcome is
                 // unknown.
-                hold_back(partition);
+                make_error_retriable(partition);
             }
         }
         name_leader(broker, replica, &mut append);
@@ -366,7 +368,7 @@ impl Commits {
 
 /// Returns the error that rejects the whole request if `acks` is invalid or this node does not
 /// accept appends.
-fn node_fault(broker: &Broker, replica: &Replica, acks: i16) -> Option<ErrorCode> {
+fn request_level_error(broker: &Broker, replica: &Replica, acks: i16) -> Option<ErrorCode> {
     if !(-1..=1).contains(&acks) {
         return Some(ErrorCode::INVALID_REQUIRED_ACKS);
     }
@@ -391,7 +393,7 @@ fn name_leader(broker: &Broker, replica: &Replica, append: &mut Append) {
     }
 }
 /// Replaces a non-retriable error with one that makes the producer resend the batch.
-fn hold_back(partition: &mut ProducePartitionResponse) {
+fn make_error_retriable(partition: &mut ProducePartitionResponse) {
     let message = "an earlier batch of this producer has no result yet. Send both again";
     partition.error_code = ErrorCode::NOT_ENOUGH_REPLICAS;
     partition.error_message = Some(message.to_owned());

@@ -31,7 +31,7 @@ impl ProducerIds {
     /// Handles InitProducerId by issuing a new id, regardless of the producer's previous id and
     /// epoch. Kafka does the same without a transactional id
     /// (`TransactionCoordinator.handleInitProducerId`).
-    pub(super) fn hand_out(
+    pub(super) fn issue_id(
         &mut self,
         replica: &Replica,
         request: &InitProducerIdRequest,

@@ -8,7 +8,7 @@
 //! The Raft core only learns which nodes are cleared. It promotes no other node.
 
 use super::broker::Broker;
-use super::refusals::named;
+use super::refusals::format_ids;
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_problems::{Problem, ProblemKind};
@@ -69,7 +69,7 @@ impl Broker {
                 "node {node} cannot become a voter yet, because these voters may lack its \
                  permission or password and would refuse it in an election: {}. {remedy}, or \
                  reassign without them and add them again later",
-                named(&lacking)
+                format_ids(&lacking)
             )
         })
     }
@@ -91,7 +91,7 @@ impl Broker {
         let targets = reassignment
             .iter()
             .flat_map(|reassignment| &reassignment.target);
-        let before = std::mem::take(&mut self.held_back);
+        let before = std::mem::take(&mut self.delayed_promotions);
         let mut cleared = Vec::new();
         for target in targets.filter(|target| !raft.voters().contains(**target)) {
             // Only a leader knows the endpoint, and only after the node has authenticated.
@@ -104,7 +104,7 @@ impl Broker {
             };
             let known = before.iter().find(|(id, _)| *id == target.id);
             let since = known.map_or(now.instant, |(_, since)| *since);
-            self.held_back.push((target.id, since));
+            self.delayed_promotions.push((target.id, since));
             if now.instant.ms_since(since) >= REPORT_AFTER_MS {
                 let problem =
                     Problem::new(ProblemKind::DifferentRights, target.id, address, obstacle);
@@ -113,7 +113,7 @@ impl Broker {
         }
         for (id, _) in before
             .iter()
-            .filter(|entry| !self.held_back.contains(entry))
+            .filter(|entry| !self.delayed_promotions.contains(entry))
         {
             problems.resolve(ProblemKind::DifferentRights, *id);
         }

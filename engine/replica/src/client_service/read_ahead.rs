@@ -34,7 +34,7 @@ enum Step {
 
 impl ReadAhead {
     /// Starts prefetching what follows `records`, if the fetch is large and no prefetch is active.
-    pub(super) fn follow(&mut self, now: Instant, reader: &Reader, records: &Bytes) {
+    pub(super) fn maybe_prefetch(&mut self, now: Instant, reader: &Reader, records: &Bytes) {
         let is_wanted = reader.bytes_max >= LARGE_READ_BYTES
             && reader.needed_bytes >= reader.bytes_max
             && !records.is_empty();
@@ -91,7 +91,7 @@ impl ReadAhead {
         match std::mem::take(&mut self.step) {
             Step::Reading(id) => Some(CommittedRead::Pending(id)),
             Step::Done(records) => {
-                self.follow(now, reader, &records);
+                self.maybe_prefetch(now, reader, &records);
                 Some(CommittedRead::Records(vec![records]))
             }
             _ => None,

@@ -16,14 +16,14 @@ pub(super) struct Reader {
     /// The topic and partition indexes at which the records go into the response.
     pub at: (usize, usize),
     /// The requested offset, advanced past any records that the key filter has already scanned.
-    pub asked: Offset,
+    pub requested_offset: Offset,
     /// The offset at which the response starts, after skipping hidden control batches.
     pub start: Offset,
     /// The offset of the next read. Earlier records were counted toward `fetch.min.bytes` and then
     /// dropped, so that a waiting Fetch holds no record data.
     pub next: Offset,
     /// The number of bytes still needed to reach `fetch.min.bytes`.
-    pub lacking: usize,
+    pub missing_bytes: usize,
     pub bytes_max: usize,
     /// The size of the part of the log at `next` that a list needs.
     pub needed_bytes: usize,
@@ -67,9 +67,9 @@ impl Reader {
     /// see trailing control records, which repairs need.
     pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
-        match self.requester.lane == Lane::Controllers || self.asked >= committed {
+        match self.requester.lane == Lane::Controllers || self.requested_offset >= committed {
             true => Some(committed),
-            false => Some(replica.visible_end()?.max(self.asked)),
+            false => Some(replica.visible_end()?.max(self.requested_offset)),
         }
     }
 
@@ -79,15 +79,15 @@ impl Reader {
         let is_plain = self.requester.lane != Lane::Controllers
             && !self.hides_control
             && self.filter.is_none()
-            && self.lacking <= 1
-            && self.next == self.asked
+            && self.missing_bytes <= 1
+            && self.next == self.requested_offset
             && self.tombstones_from < Offset(0);
-        is_plain.then_some((self.asked, self.bytes_max))
+        is_plain.then_some((self.requested_offset, self.bytes_max))
     }
 
     /// Moves the reader to `end` after its key filter has scanned all earlier records.
     pub(super) fn advance(&mut self, end: Offset) {
-        (self.asked, self.start, self.next) = (end, end, end);
+        (self.requested_offset, self.start, self.next) = (end, end, end);
         self.partition_mut().next_offset = end;
         if self.tombstones_from >= Offset(0) {
             self.tombstones_from = self.tombstones_from.max(end);
@@ -99,19 +99,19 @@ impl Reader {
     }
 
     /// Stops waiting for `fetch.min.bytes`. Returns whether counted records must be read again.
-    pub(super) fn rewind(&mut self) -> bool {
-        self.lacking = 0;
+    pub(super) fn stop_waiting_for_min_bytes(&mut self) -> bool {
+        self.missing_bytes = 0;
         std::mem::replace(&mut self.next, self.start) != self.start
     }
 
     /// Processes the batches read at `next`. Returns the batches to respond with, or `None` if the
     /// caller must read again.
-    pub(super) fn take(
+    pub(super) fn process_batches(
         &mut self,
         replica: &Replica,
         mut records: Vec<Bytes>,
     ) -> Option<Vec<Bytes>> {
-        if !self.hides_control && self.lacking <= 1 && self.next == self.start {
+        if !self.hides_control && self.missing_bytes <= 1 && self.next == self.start {
             return Some(records);
         }
         let Some(end) = records.last().and_then(|last| end_of_batches(last)) else {
@@ -123,9 +123,9 @@ impl Reader {
         let bytes: usize = records.iter().map(Bytes::len).sum();
         if bytes == 0 && self.next == self.start {
             (self.start, self.next) = (end, end);
-        } else if bytes < self.lacking && Some(end) >= self.end(replica) {
-            (self.lacking, self.next) = (self.lacking - bytes, end);
-        } else if !self.rewind() {
+        } else if bytes < self.missing_bytes && Some(end) >= self.end(replica) {
+            (self.missing_bytes, self.next) = (self.missing_bytes - bytes, end);
+        } else if !self.stop_waiting_for_min_bytes() {
             return Some(records);
         }
         None

@@ -14,7 +14,7 @@ mod filters;
 
 use super::broker::Broker;
 use super::context::{Context, PendingRequests, Requester, positive_ms};
-use super::known_errors::known_error;
+use super::known_errors::error_for_version;
 use super::read_ahead::ReadAhead;
 use super::reader::{Reader, shows_control_records};
 use crate::now::Now;
@@ -50,16 +50,16 @@ pub(super) struct Readers {
     parked_until: Option<Instant>,
     reading: HashMap<ReadId, Reader>,
     /// Readers queued for a free disk read slot.
-    busy: VecDeque<Reader>,
+    awaiting_disk: VecDeque<Reader>,
     busy_retry: Instant,
-    ahead: ReadAhead,
+    read_ahead: ReadAhead,
     filters: Filters,
     /// Allocations from sent single-partition responses, kept for reuse.
-    spare: Vec<Vec<FetchTopicResponse>>,
+    recycled_responses: Vec<Vec<FetchTopicResponse>>,
     /// An empty vector that is swapped with `parked` to avoid allocating on each commit.
     woken: Vec<Reader>,
     /// The remaining memory budget for responses, refreshed by the event loop.
-    pub room: AnswerRoom,
+    pub response_budget: AnswerRoom,
 }
 
 impl Default for Readers {
@@ -68,13 +68,13 @@ impl Default for Readers {
             parked: Vec::new(),
             parked_until: None,
             reading: HashMap::new(),
-            busy: VecDeque::new(),
+            awaiting_disk: VecDeque::new(),
             busy_retry: Instant(0),
-            ahead: ReadAhead::default(),
+            read_ahead: ReadAhead::default(),
             filters: Filters::default(),
-            spare: Vec::new(),
+            recycled_responses: Vec::new(),
             woken: Vec::new(),
-            room: AnswerRoom {
+            response_budget: AnswerRoom {
                 plenty: usize::MAX,
                 last: usize::MAX,
             },
@@ -84,20 +84,21 @@ impl Default for Readers {
 
 impl PendingRequests for Readers {
     fn needs_polling(&self) -> bool {
-        self.room.last == 0 || self.has_filter_work()
+        self.response_budget.last == 0 || self.has_filter_work()
     }
 
     fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.parked.retain(|reader| !is_gone(reader.requester));
-        self.busy.retain(|reader| !is_gone(reader.requester));
+        self.awaiting_disk
+            .retain(|reader| !is_gone(reader.requester));
         self.reading.retain(|_, reader| !is_gone(reader.requester));
-        self.filters.forget(is_gone);
+        self.filters.drop_closed_requests(is_gone);
     }
 
     fn deadline(&self) -> Option<Instant> {
-        let busy = (!self.busy.is_empty()).then_some(self.busy_retry);
+        let busy = (!self.awaiting_disk.is_empty()).then_some(self.busy_retry);
         let filters = (self.has_filter_work().then_some(Instant(0))).or(self.filters.deadline());
-        Instant::earliest([self.parked_until, self.ahead.deadline(), busy, filters])
+        Instant::earliest([self.parked_until, self.read_ahead.deadline(), busy, filters])
     }
 
     fn on_leadership_lost(
@@ -115,24 +116,25 @@ impl PendingRequests for Readers {
 
 impl Readers {
     pub(super) fn len(&self) -> usize {
-        self.parked.len() + self.reading.len() + self.busy.len() + self.filters.len()
+        self.parked.len() + self.reading.len() + self.awaiting_disk.len() + self.filters.len()
     }
 
     pub(super) fn recycle(&mut self, replica: &mut Replica, response: &mut FetchResponse) {
         if let [topic] = &mut response.responses[..]
             && let [partition] = &mut topic.partitions[..]
             && partition.error_code.is_none()
-            && self.spare.len() < SPARE_MAX
+            && self.recycled_responses.len() < SPARE_MAX
         {
             replica.recycle(std::mem::take(&mut partition.records));
             topic.partitions.clear();
-            self.spare.push(std::mem::take(&mut response.responses));
+            self.recycled_responses
+                .push(std::mem::take(&mut response.responses));
         }
     }
 
     pub(super) fn fetch(&mut self, cx: &mut Context, requester: Requester, request: &FetchRequest) {
         let mut response = FetchResponse {
-            responses: self.spare.pop().unwrap_or_default(),
+            responses: self.recycled_responses.pop().unwrap_or_default(),
             ..Default::default()
         };
         response
@@ -186,10 +188,10 @@ impl Readers {
             requester,
             response,
             at: (topic, partition),
-            asked: asked.fetch_offset,
+            requested_offset: asked.fetch_offset,
             start: asked.fetch_offset,
             next: asked.fetch_offset,
-            lacking: usize::try_from(request.min_bytes)
+            missing_bytes: usize::try_from(request.min_bytes)
                 .unwrap_or(0)
                 .min(bytes_max),
             bytes_max,
@@ -206,19 +208,21 @@ impl Readers {
 
     /// Responds to a Fetch if possible, and otherwise queues it.
     fn read(&mut self, cx: &mut Context, mut reader: Reader) {
-        if self.room.last == 0 {
-            return cx.responses.push(ended_wait(cx.broker, cx.replica, reader));
+        if self.response_budget.last == 0 {
+            return cx
+                .responses
+                .push(empty_response(cx.broker, cx.replica, reader));
         }
         if reader.is_repair {
             return self.read_for_repair(cx, reader);
         }
         let may_wait = reader.deadline > cx.now.instant;
         if !may_wait {
-            reader.rewind();
+            reader.stop_waiting_for_min_bytes();
         }
         // Leave half of the free memory for other readers, but always allow a small read.
         let reserved = self.reading.values().map(|other| other.bytes_max).sum();
-        let share = self.room.plenty.saturating_sub(reserved) / 2;
+        let share = self.response_budget.plenty.saturating_sub(reserved) / 2;
         reader.bytes_max = reader.bytes_max.min(share.max(SHARE_BYTES));
         let error = loop {
             if !cx.broker.serves_reads(cx.replica) {
@@ -241,12 +245,12 @@ impl Readers {
                     return self.filter(cx, reader, slice);
                 }
                 CommittedRead::Records(records) => {
-                    if let Some(records) = reader.take(cx.replica, records) {
+                    if let Some(records) = reader.process_batches(cx.replica, records) {
                         return self.respond_with(cx, reader, records);
                     }
                 }
                 CommittedRead::Pending(id) => return self.wait_for_disk(id, reader),
-                CommittedRead::Busy => return self.wait_for_room(cx.now, reader),
+                CommittedRead::Busy => return self.wait_for_memory(cx.now, reader),
                 CommittedRead::AtEnd | CommittedRead::NotAvailable if may_wait => {
                     return self.park_reader(reader);
                 }
@@ -263,7 +267,10 @@ impl Readers {
     #[inline(always)]
     fn read_next(&mut self, cx: &mut Context, reader: &Reader) -> CommittedRead {
         let is_kept = reader.next >= cx.replica.earliest_offset();
-        let ahead = self.ahead.take(cx.now.instant, reader).filter(|_| is_kept);
+        let ahead = self
+            .read_ahead
+            .take(cx.now.instant, reader)
+            .filter(|_| is_kept);
         let end = reader.end(cx.replica);
         ahead.unwrap_or_else(|| cx.replica.read_below(reader.next, reader.read_bytes(), end))
     }
@@ -274,9 +281,9 @@ impl Readers {
         self.parked.push(reader);
     }
 
-    fn wait_for_room(&mut self, now: Now, reader: Reader) {
+    fn wait_for_memory(&mut self, now: Now, reader: Reader) {
         self.busy_retry = now.instant.plus_ms(BUSY_RETRY_MS);
-        self.busy.push_back(reader);
+        self.awaiting_disk.push_back(reader);
     }
 
     /// Reads batches for a voter that is repairing its log.
@@ -285,7 +292,10 @@ impl Readers {
     /// majority. The batches need not be committed, since the voter accepts only those whose offset
     /// and epoch match its own log.
     fn read_for_repair(&mut self, cx: &mut Context, reader: Reader) {
-        match cx.replica.read_for_repair(reader.asked, reader.bytes_max) {
+        match cx
+            .replica
+            .read_for_repair(reader.requested_offset, reader.bytes_max)
+        {
             Ok(id) => self.wait_for_disk(id, reader),
             Err(error) => cx.responses.push(self.repair_response(reader, Err(error))),
         }
@@ -294,7 +304,7 @@ impl Readers {
         let partition = reader.partition_mut();
         match records {
             Ok(records) => {
-                self.room.take(records.len());
+                self.response_budget.take(records.len());
                 partition.records = vec![records];
             }
             Err(error) => partition.error_code = error,
@@ -303,16 +313,16 @@ impl Readers {
     }
 
     /// Retries queued readers in order, until the disk read slots run out.
-    fn retry_busy(&mut self, cx: &mut Context) {
-        for _ in 0..self.busy.len() {
-            let Some(reader) = self.busy.pop_front() else {
+    fn retry_queued_readers(&mut self, cx: &mut Context) {
+        for _ in 0..self.awaiting_disk.len() {
+            let Some(reader) = self.awaiting_disk.pop_front() else {
                 return;
             };
-            let waiting = self.busy.len();
+            let waiting = self.awaiting_disk.len();
             self.read(cx, reader);
-            if self.busy.len() > waiting {
+            if self.awaiting_disk.len() > waiting {
                 // No slot was free, so put the reader back at the front of the queue.
-                self.busy.rotate_right(1);
+                self.awaiting_disk.rotate_right(1);
                 return;
             }
         }
@@ -326,7 +336,7 @@ impl Readers {
         records: Result<Bytes, ErrorCode>,
     ) {
         let Some(mut reader) = self.reading.remove(&id) else {
-            return self.ahead.on_read(id, records.ok());
+            return self.read_ahead.on_read(id, records.ok());
         };
         match records {
             _ if reader.is_repair => cx.responses.push(self.repair_response(reader, records)),
@@ -336,8 +346,9 @@ impl Readers {
                 self.park_reader(reader);
             }
             Ok(records) if cx.broker.serves_reads(cx.replica) => {
-                self.ahead.follow(cx.now.instant, &reader, &records);
-                match reader.take(cx.replica, vec![records]) {
+                self.read_ahead
+                    .maybe_prefetch(cx.now.instant, &reader, &records);
+                match reader.process_batches(cx.replica, vec![records]) {
                     Some(slice) if reader.filter.is_some() => self.filter(cx, reader, slice),
                     Some(records) => self.respond_with(cx, reader, records),
                     None => self.read(cx, reader),
@@ -351,13 +362,14 @@ impl Readers {
             _ => self.read(cx, reader),
         }
         self.assign_filter_slots(cx);
-        self.retry_busy(cx);
+        self.retry_queued_readers(cx);
     }
 
     #[inline(always)]
     fn respond_with(&mut self, cx: &mut Context, mut reader: Reader, mut records: Vec<Bytes>) {
-        (cx.broker.access).hide(cx.replica, reader.asked, &mut records);
-        self.room.take(records.iter().map(Bytes::len).sum());
+        (cx.broker.access).redact_access_records(cx.replica, reader.requested_offset, &mut records);
+        self.response_budget
+            .take(records.iter().map(Bytes::len).sum());
         reader.partition_mut().records = records;
         fill_offsets(cx.broker, cx.replica, &mut reader);
         cx.respond(reader.requester, reader.response);
@@ -396,11 +408,11 @@ impl Readers {
             && let [topic] = &last.responses[..]
             && let [from] = &topic.partitions[..]
             && let bytes @ 1.. = from.records.iter().map(Bytes::len).sum()
-            && bytes <= SHARE_BYTES.min(self.room.last)
+            && bytes <= SHARE_BYTES.min(self.response_budget.last)
         {
-            self.room.take(bytes);
+            self.response_budget.take(bytes);
             let to = reader.partition_mut();
-            to.records = cx.replica.spare_records();
+            to.records = cx.replica.recycled_record_buffer();
             to.records.extend_from_slice(&from.records);
             to.log_start_offset = from.log_start_offset;
             to.high_watermark = from.high_watermark;
@@ -415,25 +427,27 @@ impl Readers {
     /// If response memory is exhausted, all parked fetches are completed. A parked Fetch blocks
     /// later responses on its connection, and those may be what holds the memory.
     pub(super) fn on_tick(&mut self, cx: &mut Context) {
-        let is_exhausted = self.room.last == 0;
+        let is_exhausted = self.response_budget.last == 0;
         if self
             .parked_until
             .is_some_and(|at| is_exhausted || at <= cx.now.instant)
         {
             let due = |reader: &mut Reader| is_exhausted || reader.deadline <= cx.now.instant;
             for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
-                match reader.rewind() {
+                match reader.stop_waiting_for_min_bytes() {
                     true => self.read(cx, reader),
-                    false => cx.responses.push(ended_wait(cx.broker, cx.replica, reader)),
+                    false => cx
+                        .responses
+                        .push(empty_response(cx.broker, cx.replica, reader)),
                 }
             }
             self.parked_until = self.parked.iter().map(|reader| reader.deadline).min();
         }
-        if !self.busy.is_empty() && cx.now.instant >= self.busy_retry {
-            self.retry_busy(cx);
+        if !self.awaiting_disk.is_empty() && cx.now.instant >= self.busy_retry {
+            self.retry_queued_readers(cx);
         }
         self.assign_filter_slots(cx);
-        self.ahead.on_tick(cx.now.instant, cx.replica);
+        self.read_ahead.on_tick(cx.now.instant, cx.replica);
     }
 }
 
@@ -445,7 +459,7 @@ fn fetch_fault(
     partition: &FetchPartition,
     again: bool,
 ) -> Option<ErrorCode> {
-    let fault = broker.topic_fault(
+    let fault = broker.topic_error(
         requester.origin,
         &topic.topic,
         topic.topic_id,
@@ -461,13 +475,13 @@ fn fetch_fault(
     if partition.is_repair && partition.fetch_offset < replica.raft().log_start_offset() {
         return Some(ErrorCode::OFFSET_OUT_OF_RANGE);
     }
-    epoch_fault(replica, partition.current_leader_epoch)
+    epoch_error(replica, partition.current_leader_epoch)
 }
 fn failed_read(broker: &Broker, replica: &Replica, mut reader: Reader, error: ErrorCode) -> Answer {
     // Report the filter's progress first. The client's next Fetch gets the error.
     if !reader.has_advanced() {
         reader.partition_mut().error_code =
-            known_error(ApiKey::Fetch, reader.requester.origin.version, error);
+            error_for_version(ApiKey::Fetch, reader.requester.origin.version, error);
     }
     fill_offsets(broker, replica, &mut reader);
     name_leader_in_fetch(
@@ -512,7 +526,7 @@ fn name_leader_in_fetch(
     }
 }
 /// Builds the response for a Fetch that stops waiting without any records.
-fn ended_wait(broker: &Broker, replica: &Replica, reader: Reader) -> Answer {
+fn empty_response(broker: &Broker, replica: &Replica, reader: Reader) -> Answer {
     let error = match replica.raft().high_watermark() {
         Some(_) if broker.serves_reads(replica) => ErrorCode::NONE,
         Some(_) => ErrorCode::NOT_LEADER_OR_FOLLOWER,
@@ -523,7 +537,7 @@ fn ended_wait(broker: &Broker, replica: &Replica, reader: Reader) -> Answer {
 fn fill_offsets(broker: &Broker, replica: &Replica, reader: &mut Reader) {
     let end = match reader.end(replica).filter(|_| broker.serves_reads(replica)) {
         // Only hidden batches follow. The client must not expect more.
-        Some(end) if end == reader.start => Some(reader.asked),
+        Some(end) if end == reader.start => Some(reader.requested_offset),
         end => end,
     };
     let (partition, earliest) = (reader.partition_mut(), replica.earliest_offset());
@@ -532,7 +546,7 @@ fn fill_offsets(broker: &Broker, replica: &Replica, reader: &mut Reader) {
     (partition.high_watermark, partition.last_stable_offset) = (end, end);
 }
 /// Returns an error code if the client specified a leader epoch other than the current one.
-pub(super) fn epoch_fault(replica: &Replica, epoch: Epoch) -> Option<ErrorCode> {
+pub(super) fn epoch_error(replica: &Replica, epoch: Epoch) -> Option<ErrorCode> {
     let own = replica.raft().epoch();
     if epoch.0 < 0 || epoch == own {
         None

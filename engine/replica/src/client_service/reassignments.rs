@@ -46,7 +46,7 @@ impl Broker {
     }
 
     /// Returns the voter ids in the order in which they are reported to clients.
-    pub(super) fn shown_voters(replica: &Replica) -> Vec<NodeId> {
+    pub(super) fn reported_voter_ids(replica: &Replica) -> Vec<NodeId> {
         match replica.raft().voters_record() {
             Some(record) => record.order.clone(),
             None => {
@@ -75,7 +75,7 @@ fn moving_partition(now: Now, replica: &Replica) -> Option<MovingPartition> {
     let waits = targets.iter().filter(|target| target.obstacle.is_some());
     Some(MovingPartition {
         partition_index: 0,
-        replicas: Broker::shown_voters(replica),
+        replicas: Broker::reported_voter_ids(replica),
         adding_replicas: adding.map(|key| key.id).collect(),
         removing_replicas: removing.map(|key| key.id).collect(),
         target_errors: waits

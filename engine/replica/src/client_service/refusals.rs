@@ -27,7 +27,7 @@ impl Refusal {
     }
 }
 
-pub(super) fn named(ids: &[NodeId]) -> String {
+pub(super) fn format_ids(ids: &[NodeId]) -> String {
     let ids: Vec<String> = ids.iter().map(ToString::to_string).collect();
     ids.join(", ")
 }

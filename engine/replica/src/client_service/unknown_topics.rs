@@ -7,7 +7,7 @@ use quorate_raft::{ErrorCode, Instant};
 use quorate_wire::metadata::MetadataResponse;
 
 /// The rate limit. A name is also logged only once in each interval.
-const LINES_MAX: u32 = 5;
+const LOG_LINES_MAX: u32 = 5;
 const INTERVAL_MS: u64 = 60_000;
 
 /// The length of Kafka's longest topic name.
@@ -22,7 +22,7 @@ pub(super) struct UnknownTopics {
 impl Default for UnknownTopics {
     fn default() -> Self {
         Self {
-            throttle: Throttle::new(LINES_MAX, INTERVAL_MS),
+            throttle: Throttle::new(LOG_LINES_MAX, INTERVAL_MS),
             logged: Vec::new(),
         }
     }

@@ -32,7 +32,7 @@ impl Broker {
             }
             _ => &format!("a quorum has one topic with one partition. Use the topic {own}"),
         };
-        let mut response = requester.refusal(&request, ErrorCode::POLICY_VIOLATION, text);
+        let mut response = requester.error_response(&request, ErrorCode::POLICY_VIOLATION, text);
         // Many applications create their topic at every start, and expect this error.
         if let ApiResponse::CreateTopics(created) = &mut response {
             for topic in created.topics.iter_mut().filter(|topic| topic.name == *own) {

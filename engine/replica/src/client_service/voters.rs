@@ -4,7 +4,7 @@
 //! information when they introduce themselves.
 
 use super::broker::Broker;
-use super::reads::epoch_fault;
+use super::reads::epoch_error;
 use crate::now::Now;
 use crate::replica::Replica;
 use quorate_format::{LoggedVoter, VoterListener};
@@ -21,7 +21,7 @@ impl Broker {
         replica: &mut Replica,
         request: &UpdateRaftVoterRequest,
     ) -> UpdateRaftVoterResponse {
-        let fault = self.voter_fault(replica, request);
+        let fault = self.validate_voter_update(replica, request);
         let range = &request.kraft_version_feature;
         if fault.is_none() && range.max_supported_version >= *KRAFT_VERSIONS.end() {
             let listeners = request.listeners.iter().map(|listener| VoterListener {
@@ -50,7 +50,7 @@ impl Broker {
     }
 
     /// Validates the request, in the same order as `KafkaRaftClient.handleUpdateVoterRequest`.
-    fn voter_fault(
+    fn validate_voter_update(
         &self,
         replica: &Replica,
         request: &UpdateRaftVoterRequest,
@@ -58,7 +58,7 @@ impl Broker {
         if self.is_other_cluster(request.cluster_id.as_deref()) {
             return Some(ErrorCode::INCONSISTENT_CLUSTER_ID);
         }
-        if let Some(fault) = epoch_fault(replica, request.current_leader_epoch) {
+        if let Some(fault) = epoch_error(replica, request.current_leader_epoch) {
             return Some(fault);
         }
         if replica.raft().role() != Role::Leader {

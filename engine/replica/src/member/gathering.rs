@@ -37,7 +37,7 @@ const MISS_COST: usize = 8;
 
 /// The credit with which holding begins. It outlasts one failed forecast, because merging two
 /// groups can take two attempts.
-const FIRST_CREDIT: usize = 10;
+const INITIAL_CREDIT: usize = 10;
 
 /// The most credit that can be saved.
 const CREDIT_MAX: usize = 32;
@@ -52,7 +52,7 @@ const DOUBLINGS_MAX: u32 = 4;
 #[derive(Clone, Copy, Debug)]
 struct Forecast {
     /// The number of batches that the commit has answered.
-    expected: usize,
+    expected_batches: usize,
     /// The number of batches that have arrived since, before the deadline.
     arrived: usize,
     deadline: Instant,
@@ -67,7 +67,7 @@ struct Confidence {
     /// Groups are held while this credit is positive.
     credit: usize,
     /// The number of correct forecasts since holding has stopped.
-    hits: usize,
+    correct_forecasts: usize,
     doublings: u32,
 }
 
@@ -78,9 +78,11 @@ impl Confidence {
 
     fn on_hit(&mut self) {
         match self.credit {
-            0 if self.hits < HITS_NEEDED << self.doublings => self.hits += 1,
+            0 if self.correct_forecasts < HITS_NEEDED << self.doublings => {
+                self.correct_forecasts += 1
+            }
             0 => {
-                (self.credit, self.hits) = (FIRST_CREDIT, 0);
+                (self.credit, self.correct_forecasts) = (INITIAL_CREDIT, 0);
                 self.doublings = DOUBLINGS_MAX.min(self.doublings + 1);
             }
             CREDIT_MAX => self.doublings = 0,
@@ -89,8 +91,8 @@ impl Confidence {
     }
 
     fn on_miss(&mut self, forecast: Forecast) {
-        let missing = forecast.expected - forecast.arrived;
-        let cost = (MISS_COST * missing).div_ceil(forecast.expected);
+        let missing = forecast.expected_batches - forecast.arrived;
+        let cost = (MISS_COST * missing).div_ceil(forecast.expected_batches);
         self.credit = self.credit.saturating_sub(cost);
     }
 }
@@ -130,7 +132,7 @@ impl Gathering {
     /// Stops holding, because a follower has forwarded a proposal. Its caller returns only after
     /// that follower has learned of the commit, which a hold would delay.
     pub(super) fn on_forwarded(&mut self) {
-        (self.confidence.credit, self.confidence.hits) = (0, 0);
+        (self.confidence.credit, self.confidence.correct_forecasts) = (0, 0);
     }
 
     /// Returns whether the next commit may begin a hold.
@@ -183,7 +185,7 @@ impl Gathering {
         if !is_late || self.held_until.is_some() {
             forecast.arrived += appended;
         }
-        if forecast.arrived >= forecast.expected {
+        if forecast.arrived >= forecast.expected_batches {
             self.confidence.on_hit();
         } else if is_late || has_commit {
             self.confidence.on_miss(forecast);
@@ -204,7 +206,7 @@ impl Gathering {
         let (earlier, _) = self.commits[2];
         let interval_ns = now.0.saturating_sub(earlier.0) / 2;
         let forecast = Forecast {
-            expected: in_flight - self.uncommitted.len(),
+            expected_batches: in_flight - self.uncommitted.len(),
             arrived: 0,
             deadline: Instant(now.0 + interval_ns * 3 / 4),
         };

@@ -2,15 +2,16 @@
 //!
 //! Most iterations handle nothing but Produce requests, fetches and flushes. Such a short iteration
 //! polls only what replication needs. Any other input or an expired deadline causes a full
-//! iteration, which polls every component. A full iteration also follows within `FULL_EVERY_MS`, so
-//! input that was wrongly classified as routine cannot stall anything.
+//! iteration, which polls every component. A full iteration also follows within
+//! `FULL_ITERATION_INTERVAL_MS`, so input that was wrongly classified as routine cannot stall
+//! anything.
 
 use super::{Member, Stage};
 use crate::now::Now;
 use quorate_raft::Instant;
 
 /// Maximum interval between full iterations while the loop is running short ones.
-const FULL_EVERY_MS: u64 = 50;
+const FULL_ITERATION_INTERVAL_MS: u64 = 50;
 
 /// State for choosing between short (replication only) and full loop iterations.
 #[derive(Default)]
@@ -40,7 +41,7 @@ impl Member {
             }
             self.replica.finish_short_iteration(now);
         } else {
-            self.iterations.full_at = now.instant.plus_ms(FULL_EVERY_MS);
+            self.iterations.full_at = now.instant.plus_ms(FULL_ITERATION_INTERVAL_MS);
             self.finish_turn(now);
         }
         !self.iterations.was_short
@@ -53,10 +54,10 @@ impl Member {
     pub fn plan_turn(&mut self) -> Option<Instant> {
         let full_at = Some(self.iterations.full_at);
         self.iterations.due_at = match self.iterations.was_short {
-            true if self.replica.is_routine => Instant::earliest([
+            true if self.replica.is_replication_only => Instant::earliest([
                 full_at,
                 self.replica.raft().next_deadline(),
-                self.service.deadline_of_records(),
+                self.service.produce_fetch_deadline(),
             ]),
             true => Some(Instant(0)),
             false => {
@@ -64,7 +65,7 @@ impl Member {
                     full_at,
                     self.replica.background_deadline(),
                     self.service.next_deadline(),
-                    self.store_holders_at,
+                    self.identity_retry_at,
                 ];
                 self.iterations.full_at = Instant::earliest(others).unwrap_or_default();
                 self.next_deadline()
@@ -75,9 +76,9 @@ impl Member {
     }
 
     fn is_routine(&self) -> bool {
-        self.replica.is_routine
+        self.replica.is_replication_only
             && self.stage == Stage::Running
             && !self.service.needs_polling()
-            && self.replica.raft().holders_version() == self.holders_version
+            && self.replica.raft().holders_version() == self.voter_table_version
     }
 }

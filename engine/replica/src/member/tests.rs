@@ -125,19 +125,19 @@ impl Harness {
             replicated: 0,
         };
         while harness.member.replica.raft().role() != Role::Leader {
-            harness.pass(100);
+            harness.advance_time(100);
         }
         harness.flush();
         harness
     }
 
     /// Advances the clock by `ms` and runs one iteration.
-    fn pass(&mut self, ms: u64) {
+    fn advance_time(&mut self, ms: u64) {
         self.now.instant = self.now.instant.plus_ms(ms);
-        self.turn();
+        self.run_iteration();
     }
 
-    fn turn(&mut self) {
+    fn run_iteration(&mut self) {
         if self.member.may_hold() {
             self.drain();
             self.member.end_turn(self.now);
@@ -194,7 +194,7 @@ impl Harness {
     /// Reports all appended batches as flushed and runs one iteration.
     fn flush(&mut self) {
         self.report_flush();
-        self.turn();
+        self.run_iteration();
     }
 
     fn report_flush(&mut self) {
@@ -249,15 +249,15 @@ impl Harness {
         };
         self.member
             .on_client_request(self.now, Lane::Clients, origin, request.into());
-        self.turn();
+        self.run_iteration();
     }
 
     /// Drives a lingering member through to `Done`, checking each stage.
     fn close(&mut self) {
         assert_eq!(self.member.stage(), Stage::Lingering);
-        self.pass(LINGER_MS - 1);
+        self.advance_time(LINGER_MS - 1);
         assert!(!self.is_log_closed);
-        self.pass(1);
+        self.advance_time(1);
         assert!(self.is_log_closed);
         assert_eq!(self.member.stage(), Stage::Closing);
         self.member.on_log_event(self.now, &LogEvent::Closed);
@@ -272,7 +272,7 @@ fn shutdown_waits_for_the_commit_of_appends_and_refuses_new_ones() {
     harness.member.stop(harness.now);
     harness.produce();
     assert_eq!(harness.results, [ErrorCode::NOT_LEADER_OR_FOLLOWER]);
-    harness.pass(DRAIN_MS - 1);
+    harness.advance_time(DRAIN_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Draining);
     harness.flush();
     assert_eq!(harness.results[1..], [ErrorCode::NONE]);
@@ -284,15 +284,15 @@ fn shutdown_waits_for_a_slow_disk_and_an_absent_successor_only_for_a_time() {
     let mut harness = Harness::leader(3);
     harness.produce();
     harness.member.stop(harness.now);
-    harness.turn();
+    harness.run_iteration();
     let deadline = harness.member.next_deadline();
     assert!(deadline <= Some(harness.now.instant.plus_ms(DRAIN_MS)));
-    harness.pass(DRAIN_MS);
+    harness.advance_time(DRAIN_MS);
     assert_eq!(harness.member.stage(), Stage::Leaving);
-    harness.pass(SUCCESSOR_MS - 1);
+    harness.advance_time(SUCCESSOR_WAIT_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Leaving);
-    harness.pass(1);
-    harness.turn();
+    harness.advance_time(1);
+    harness.run_iteration();
     assert_eq!(harness.member.stage(), Stage::Closing);
     assert!(harness.is_log_closed);
 }
@@ -304,11 +304,11 @@ fn second_signal_skips_the_hand_over_and_still_seals_the_log() {
         harness.produce();
         if has_begun {
             harness.member.stop(harness.now);
-            harness.pass(DRAIN_MS);
+            harness.advance_time(DRAIN_MS);
             assert_eq!(harness.member.stage(), Stage::Leaving);
         }
         harness.member.stop_at_once(harness.now);
-        harness.turn();
+        harness.run_iteration();
         // Later signals change nothing.
         harness.member.stop_at_once(harness.now);
         harness.member.stop(harness.now);
@@ -332,9 +332,9 @@ fn failed_disk_ends_the_member_without_sealing_the_log() {
         harness.results
     );
     harness.member.stop(harness.now);
-    harness.pass(RESIGN_MS - 1);
+    harness.advance_time(RESIGN_MS - 1);
     assert_eq!(harness.member.stage(), Stage::Failed);
-    harness.pass(1);
+    harness.advance_time(1);
     assert_eq!(harness.member.stage(), Stage::Done);
     assert!(!harness.is_log_closed);
 }
@@ -344,7 +344,7 @@ fn holders_of_voter_ids_are_stored_again_after_a_full_disk() {
     let mut harness = Harness::leader(3);
     let replica = &mut harness.member.replica;
     replica.on_introduced(harness.now, 2, &introduction(2));
-    harness.turn();
+    harness.run_iteration();
     let [version] = harness.stored_holders[..] else {
         panic!("{:?}", harness.stored_holders)
     };
@@ -353,8 +353,8 @@ fn holders_of_voter_ids_are_stored_again_after_a_full_disk() {
         .member
         .on_holders_stored(harness.now, version, Err(full));
     stored.expect("a full disk is no end");
-    harness.pass(FULL_DISK_RETRY_MS - 1);
+    harness.advance_time(FULL_DISK_RETRY_MS - 1);
     assert_eq!(harness.stored_holders, [version]);
-    harness.pass(1);
+    harness.advance_time(1);
     assert_eq!(harness.stored_holders, [version, version]);
 }

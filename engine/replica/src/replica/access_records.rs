@@ -14,7 +14,7 @@ pub(crate) type AccessVersion = (Generation, Offset, Option<Arc<AccessTables>>);
 
 impl Replica {
     /// Queues the new access tables for the client service if `batch` changes users or ACL rules.
-    pub(super) fn note_access(&mut self, batch: &StampedBatch) {
+    pub(super) fn queue_access_tables(&mut self, batch: &StampedBatch) {
         if access_edits_in(&batch.bytes).is_some()
             && let Some(log) = self.derived_state()
         {
@@ -37,7 +37,7 @@ impl Replica {
 
     /// Returns whether this leader should import users and ACL rules automatically. That applies to
     /// a new `quorate start` log that has no data yet or has an unfinished import.
-    pub(crate) fn may_begin_with_access(&self) -> bool {
+    pub(crate) fn should_auto_import_access(&self) -> bool {
         let is_blank = |log: &DerivedState| match &log.access {
             Some(tables) => !is_in_use(tables),
             None => log.data_end <= Offset(0),

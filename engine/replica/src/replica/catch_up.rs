@@ -17,10 +17,10 @@ use std::collections::VecDeque;
 
 /// The read size that is always allowed while throttled. It is small because the replica flushes
 /// each response in one go, which delays commits.
-const BYTES_AT_ONCE: usize = 128 * 1024;
+const THROTTLED_READ_BYTES: usize = 128 * 1024;
 
 /// Extra catch-up bytes allowed per byte that clients append, on top of the base rate.
-const TIMES_APPENDED: u64 = 2;
+const BYTES_PER_APPENDED_BYTE: u64 = 2;
 
 /// A write and fsync within this time is too fast for a network volume with limited bandwidth.
 const LOCAL_FLUSH_NS: u64 = 500_000;
@@ -44,7 +44,7 @@ pub(crate) enum DiskRead {
 #[derive(Debug)]
 pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
     pacer: Pacer,
-    held: VecDeque<R>,
+    throttled_reads: VecDeque<R>,
     /// The number of flushes since the last fast one, if the base rate follows the disk.
     slow_flushes: Option<u32>,
 }
@@ -52,14 +52,14 @@ pub(crate) struct CatchUp<R = (ReadId, DiskRead)> {
 impl<R> CatchUp<R> {
     pub(crate) fn new(bytes_per_s: u64) -> Self {
         Self {
-            pacer: Pacer::new(bytes_per_s, TIMES_APPENDED),
-            held: VecDeque::new(),
+            pacer: Pacer::new(bytes_per_s, BYTES_PER_APPENDED_BYTE),
+            throttled_reads: VecDeque::new(),
             slow_flushes: (bytes_per_s == Pacer::RATE_BY_DISK).then_some(u32::MAX),
         }
     }
 
     pub(crate) fn set_rate(&mut self, bytes_per_s: u64) {
-        self.pacer = Pacer::new(bytes_per_s, TIMES_APPENDED);
+        self.pacer = Pacer::new(bytes_per_s, BYTES_PER_APPENDED_BYTE);
         self.slow_flushes = None;
     }
 
@@ -85,7 +85,7 @@ impl<R> CatchUp<R> {
     /// Caps the requested read size at what the rate limit currently allows.
     pub(super) fn bytes_max(&mut self, now: Instant, bytes_max: usize) -> usize {
         let budget = self.pacer.budget(now).unwrap_or(usize::MAX);
-        bytes_max.min(budget.max(BYTES_AT_ONCE))
+        bytes_max.min(budget.max(THROTTLED_READ_BYTES))
     }
 
     /// Charges the bytes actually sent to the rate limit. A single batch can exceed the requested
@@ -96,12 +96,12 @@ impl<R> CatchUp<R> {
 
     /// Queues a read until the rate limit allows it.
     fn hold(&mut self, read: R) {
-        self.held.push_back(read);
+        self.throttled_reads.push_back(read);
     }
 
     /// Drops the queued reads for which `is_wanted` returns `false`.
     pub(super) fn retain(&mut self, is_wanted: impl FnMut(&R) -> bool) {
-        self.held.retain(is_wanted);
+        self.throttled_reads.retain(is_wanted);
     }
 
     /// Returns the next queued read if the rate limit allows it.
@@ -110,11 +110,11 @@ impl<R> CatchUp<R> {
             return None;
         }
         self.pacer.on_step(now);
-        self.held.pop_front()
+        self.throttled_reads.pop_front()
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        (!self.held.is_empty()).then(|| self.pacer.due())
+        (!self.throttled_reads.is_empty()).then(|| self.pacer.due())
     }
 }
 

@@ -48,7 +48,7 @@ const STALE_RESPONSES_MS: u64 = 500;
 
 /// Delay before consumers are switched to a new compacted snapshot. Consumers that lag less than
 /// this see every record.
-const HIDE_AFTER_MS: u64 = 2_000;
+const SNAPSHOT_SWITCH_DELAY_MS: u64 = 2_000;
 
 /// Extra time that tombstones are kept, to cover values that were prefetched for consumers.
 const READ_AHEAD_MS: u64 = 2_000;
@@ -65,7 +65,7 @@ pub(super) struct Cleaner {
     /// When this process started or last resumed from a pause.
     awake_since: Instant,
     /// When to next persist the record ages, or `None` if no record is waiting to expire.
-    store_at: Option<Instant>,
+    persist_ages_at: Option<Instant>,
     warning: ClockWarning,
     clock: SteadyClock,
     /// The cleanup progress that this replica decided as leader, and the epoch in which it did.
@@ -78,7 +78,7 @@ pub(super) struct Cleaner {
     leader_compacted_end: Offset,
     /// The highest earliest-available offset that another voter has reported.
     leader_earliest: Offset,
-    /// The value of [`Self::hidden_by_voters`] that was last submitted for storage.
+    /// The value of [`Self::compacted_by_all_voters`] that was last submitted for storage.
     stored_hidden_end: Offset,
     /// The offset below which retention has removed every data record.
     empty_until: Offset,
@@ -112,7 +112,7 @@ impl Cleaner {
     }
 
     /// Returns the highest offset up to which all voters are known to have compacted.
-    pub(super) fn hidden_by_voters(&self) -> Offset {
+    pub(super) fn compacted_by_all_voters(&self) -> Offset {
         self.ages.compacted.newest().max(self.leader_compacted_end)
     }
 
@@ -186,7 +186,7 @@ impl Replica {
     /// Returns whether a read at `from` must wait for the next compaction. A new voter may still
     /// hold values whose tombstones the other voters are about to remove.
     pub(super) fn awaits_compaction(&self, from: Offset) -> bool {
-        let everywhere = self.cleaner.hidden_by_voters();
+        let everywhere = self.cleaner.compacted_by_all_voters();
         from < everywhere && self.compacted_end() < everywhere
     }
 
@@ -246,7 +246,7 @@ impl Replica {
         // Decide at once in a new epoch, or followers would assume that the leader runs an older
         // release.
         let is_silent = self.raft.role() == Role::Leader
-            && (policy.cleanup != Cleanup::Keep || cleaner.hidden_by_voters() > Offset(0))
+            && (policy.cleanup != Cleanup::Keep || cleaner.compacted_by_all_voters() > Offset(0))
             && (cleaner.decided).is_none_or(|(epoch, _)| epoch != self.raft.epoch());
         if gap_ms < TICK_MS && !is_silent {
             return;
@@ -287,7 +287,7 @@ impl Replica {
             cleaner.compacted_end = end;
         }
         if next.is_none() && end > cleaner.compacted_end {
-            *next = Some((end, now.instant.plus_ms(HIDE_AFTER_MS)));
+            *next = Some((end, now.instant.plus_ms(SNAPSHOT_SWITCH_DELAY_MS)));
         }
     }
 
@@ -316,13 +316,13 @@ impl Replica {
             .update(now.instant, age_ms.map(|_| clock));
         let compacted_end = match policy.cleanup {
             Cleanup::Compact => self.compacted_everywhere(),
-            Cleanup::Keep | Cleanup::Delete => self.cleaner.hidden_by_voters(),
+            Cleanup::Keep | Cleanup::Delete => self.cleaner.compacted_by_all_voters(),
         };
         let ages = &self.cleaner.ages;
         let may_expire = policy.cleanup == Cleanup::Compact
             && !matches!(clock, ClockCheck::Differs(_))
-            && self.settled_policy().is_some()
-            && self.is_current(now);
+            && self.policy_if_committed().is_some()
+            && self.is_caught_up(now);
         let old = age_ms.filter(|_| may_expire);
         let old = old.map(|age_ms| ages.compacted.older_than(ages.running_ms, age_ms));
         let tombstones_end = old.unwrap_or_default().min(compacted_end);
@@ -336,13 +336,16 @@ impl Replica {
     // ---- Planning the next snapshot ----
 
     /// Returns the cleanup policy, or `None` if it is not known to be committed.
-    fn settled_policy(&self) -> Option<CleanupPolicy> {
-        let policy = self.derived.policies.before(self.raft.high_watermark()?);
+    fn policy_if_committed(&self) -> Option<CleanupPolicy> {
+        let policy = self
+            .derived
+            .policies
+            .policy_before(self.raft.high_watermark()?);
         (policy == self.cleanup_policy()).then_some(policy)
     }
 
     /// Returns whether this replica is up to date enough to trust the latest policy in its own log.
-    fn is_current(&self, now: Now) -> bool {
+    fn is_caught_up(&self, now: Now) -> bool {
         let awake_ms = now.instant.ms_since(self.cleaner.awake_since);
         let is_recent = |ms: u64| ms <= CAUGHT_UP_MS && ms + STALE_RESPONSES_MS <= awake_ms;
         match self.raft.role() {
@@ -355,8 +358,8 @@ impl Replica {
 
     /// Returns a plan for the retention or compaction work that is due, if any.
     pub(super) fn plan_cleanup(&mut self, now: Now) -> Option<SnapshotPlan> {
-        let (policy, committed) = (self.settled_policy()?, self.raft.high_watermark()?);
-        if self.are_ages_due(now, &policy) {
+        let (policy, committed) = (self.policy_if_committed()?, self.raft.high_watermark()?);
+        if self.should_persist_ages(now, &policy) {
             let keep = CleanupPolicy::default();
             let plan = self.new_plan(keep, committed, now.wall_ms);
             self.cleaner.stored_hidden_end = self.cleaner.ages.compacted.newest();
@@ -365,7 +368,7 @@ impl Replica {
         }
         let decides = self.raft.role() == Role::Leader
             || self.cleaner.is_mutant(CleanupMutant::FollowerExpires);
-        let following = self.plan_to_follow(now, policy, committed);
+        let following = self.plan_leader_removals(now, policy, committed);
         let is_following = following.is_some();
         let plan = following.or_else(|| match policy.cleanup {
             Cleanup::Compact => self.plan_compaction(now, policy, committed),
@@ -404,7 +407,7 @@ impl Replica {
     /// They are stored periodically while records wait to expire, so that restarts do not stall
     /// retention. They are also stored once after compaction is turned off, because nothing else
     /// records how far all voters had compacted.
-    fn are_ages_due(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
+    fn should_persist_ages(&mut self, now: Now, policy: &CleanupPolicy) -> bool {
         let ages = &self.cleaner.ages;
         let waits = match policy.cleanup {
             Cleanup::Delete => ages.committed.newest() > self.earliest_offset(),
@@ -417,10 +420,10 @@ impl Replica {
             return true;
         }
         let Some(age_ms) = age_limit_ms(policy).filter(|_| waits && !is_failing) else {
-            self.cleaner.store_at = None;
+            self.cleaner.persist_ages_at = None;
             return false;
         };
-        let store_at = &mut self.cleaner.store_at;
+        let store_at = &mut self.cleaner.persist_ages_at;
         let next = now.instant.plus_ms((age_ms / 16).clamp(2_000, 60_000));
         let is_due = store_at.is_some_and(|at| at <= now.instant);
         *store_at = Some(store_at.filter(|_| !is_due).unwrap_or(next).min(next));
@@ -440,7 +443,7 @@ impl Replica {
         policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let (end, policy) = self.order_snapshot(now, (committed, policy), false)?;
+        let (end, policy) = self.plan_due_snapshot(now, (committed, policy), false)?;
         Some(
             self.new_plan(policy, end, now.wall_ms)
                 .with_tombstones_end(Offset(0)),
@@ -453,7 +456,7 @@ impl Replica {
         policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let (start, is_current) = (self.snapshot_start(), self.is_current(now));
+        let (start, is_current) = (self.snapshot_start(), self.is_caught_up(now));
         let told = self.cleanup_progress();
         let tombstones_end = told.map_or(Offset(0), |told| told.tombstones_end);
         let is_dirty = self.data_end().min(committed) > start
@@ -475,9 +478,9 @@ impl Replica {
         };
         let end = end.min(self.index.flushed_end());
         let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
-        let is_behind = is_current && start < self.cleaner.hidden_by_voters();
+        let is_behind = is_current && start < self.cleaner.compacted_by_all_voters();
         let is_due = is_late || is_behind || bytes >= self.snapshots.interval();
-        let order = self.order_snapshot(now, (end, policy), is_due);
+        let order = self.plan_due_snapshot(now, (end, policy), is_due);
         let (end, policy) = order.filter(|(end, _)| *end > start)?;
         self.cleaner.dirty_since = None;
         let plan = self.new_plan(policy, end, now.wall_ms);
@@ -499,7 +502,7 @@ impl Replica {
         if self.raft.role() != Role::Leader {
             // Reachable only with the `FollowerExpires` mutant.
             clock = ClockCheck::Agreed(now.wall_ms);
-        } else if !self.is_current(now) || now.instant < self.cleaner.retention_paused_until {
+        } else if !self.is_caught_up(now) || now.instant < self.cleaner.retention_paused_until {
             return None;
         }
         let ages = &self.cleaner.ages;
@@ -537,7 +540,7 @@ impl Replica {
 
     /// Plans the removal of exactly the records that the leader has removed. This continues even if
     /// the policy changes or this replica becomes the leader.
-    fn plan_to_follow(
+    fn plan_leader_removals(
         &self,
         now: Now,
         policy: CleanupPolicy,
@@ -551,7 +554,7 @@ impl Replica {
             None if policy.cleanup != Cleanup::Delete => return None,
             // A log start from before the current policy may be the result of compaction, not
             // retention.
-            None if self.is_current(now)
+            None if self.is_caught_up(now)
                 && leaders_start > self.derived.policies.cleanup_since() =>
             {
                 leaders_start

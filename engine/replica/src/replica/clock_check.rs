@@ -11,7 +11,7 @@ use quorate_raft::{Instant, Raft};
 const TOLERANCE_MS: u64 = 5_000;
 
 /// Age after which a voter's clock report is ignored.
-const FRESH_MS: u64 = 6_000;
+const REPORT_AGE_MAX_MS: u64 = 6_000;
 
 /// Delay before the first clock skew warning, because a delayed Fetch looks like a slow clock.
 const WARN_AFTER_MS: u64 = 1_000;
@@ -33,7 +33,7 @@ pub(super) enum ClockCheck {
 impl ClockCheck {
     pub(super) fn of(now: Now, raft: &Raft) -> Self {
         let reports = raft.cleanup_reports();
-        let fresh = reports.filter(|(at, _)| now.instant.ms_since(*at) < FRESH_MS);
+        let fresh = reports.filter(|(at, _)| now.instant.ms_since(*at) < REPORT_AGE_MAX_MS);
         let (leads, reported) = fresh
             .map(|(at, said)| {
                 (
@@ -43,12 +43,12 @@ impl ClockCheck {
             })
             .unzip();
         let majority = raft.voters().majority();
-        compare_clocks(now.wall_ms, leads, majority).at_most(reported, majority)
+        compare_clocks(now.wall_ms, leads, majority).capped_at(reported, majority)
     }
 
     /// Caps an agreed time at one that a majority has actually reported. This is needed because
     /// report ages are measured with the local clock, which may have jumped.
-    fn at_most(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
+    fn capped_at(self, mut reported_ms: Vec<i64>, majority: usize) -> Self {
         reported_ms.push(i64::MAX);
         reported_ms.sort_unstable_by(|one, other| other.cmp(one));
         match self {
@@ -66,31 +66,31 @@ impl ClockCheck {
 pub(super) struct SteadyClock {
     /// The minimum of wall-clock time minus monotonic time, for the previous and the current
     /// period.
-    least_leads_ms: [i64; 2],
+    min_clock_offsets_ms: [i64; 2],
     period_end: Instant,
 }
 
 impl SteadyClock {
     pub(super) fn new(now: Now) -> Self {
         Self {
-            least_leads_ms: [now.wall_ms_of(Instant(0)); 2],
-            period_end: now.instant.plus_ms(FRESH_MS),
+            min_clock_offsets_ms: [now.wall_ms_of(Instant(0)); 2],
+            period_end: now.instant.plus_ms(REPORT_AGE_MAX_MS),
         }
     }
 
     pub(super) fn update(&mut self, now: Now) {
-        let (lead_ms, [_, least_ms]) = (now.wall_ms_of(Instant(0)), self.least_leads_ms);
+        let (lead_ms, [_, least_ms]) = (now.wall_ms_of(Instant(0)), self.min_clock_offsets_ms);
         if now.instant >= self.period_end {
-            self.least_leads_ms = [least_ms, lead_ms];
-            self.period_end = now.instant.plus_ms(FRESH_MS);
+            self.min_clock_offsets_ms = [least_ms, lead_ms];
+            self.period_end = now.instant.plus_ms(REPORT_AGE_MAX_MS);
         } else {
-            self.least_leads_ms[1] = least_ms.min(lead_ms);
+            self.min_clock_offsets_ms[1] = least_ms.min(lead_ms);
         }
     }
 
     /// Caps an agreed time at the local time without recent forward jumps.
     pub(super) fn limit(&self, now: Now, check: ClockCheck) -> ClockCheck {
-        let [before_ms, least_ms] = self.least_leads_ms;
+        let [before_ms, least_ms] = self.min_clock_offsets_ms;
         let steady_ms =
             (before_ms.min(least_ms)).saturating_add_unsigned(now.instant.ms_since(Instant(0)));
         match check {
@@ -163,9 +163,12 @@ mod tests {
 
     #[test]
     fn jump_of_the_own_clocks_moves_no_agreed_time() {
-        assert_eq!(Agreed(9_000).at_most(vec![4_000, 5_000], 2), Agreed(5_000));
-        assert_eq!(Agreed(9_000).at_most(vec![9_500], 2), Agreed(9_000));
-        assert_eq!(Agreed(9_000).at_most(Vec::new(), 1), Agreed(9_000));
-        assert_eq!(Unknown.at_most(Vec::new(), 2), Unknown);
+        assert_eq!(
+            Agreed(9_000).capped_at(vec![4_000, 5_000], 2),
+            Agreed(5_000)
+        );
+        assert_eq!(Agreed(9_000).capped_at(vec![9_500], 2), Agreed(9_000));
+        assert_eq!(Agreed(9_000).capped_at(Vec::new(), 1), Agreed(9_000));
+        assert_eq!(Unknown.capped_at(Vec::new(), 2), Unknown);
     }
 }

@@ -22,7 +22,7 @@ const MARKS_MAX: usize = 4096;
 
 /// The reading of the clock when all records below `end` were known to be committed.
 #[derive(Clone, Copy)]
-struct Mark {
+struct CommitTimestamp {
     end: Offset,
     clock_ms: u64,
 }
@@ -41,7 +41,7 @@ struct Sample {
 pub(super) struct CommitAges {
     last: Option<Sample>,
     clock_ms: u64,
-    marks: Vec<Mark>,
+    marks: Vec<CommitTimestamp>,
     /// The time since the pending records last made progress, which is not counted yet.
     pending_ms: u64,
 }
@@ -71,7 +71,7 @@ impl CommitAges {
         match self.marks.last_mut() {
             Some(mark) if mark.end == sample.committed => {}
             Some(mark) if mark.clock_ms == self.clock_ms => mark.end = sample.committed,
-            _ => self.marks.push(Mark {
+            _ => self.marks.push(CommitTimestamp {
                 end: sample.committed,
                 clock_ms: self.clock_ms,
             }),
@@ -139,7 +139,7 @@ impl Replica {
         let accepts_writes = self.raft.leads_for_sure(now)
             && self.key_state(None).is_some()
             && !self.lacks_disk_space()
-            && self.used_up_quota().is_none();
+            && self.exhausted_quota().is_none();
         self.commit_ages.tick(Sample {
             at,
             epoch,

@@ -79,7 +79,7 @@ impl Replica {
             return CommittedRead::NotAvailable;
         }
         if from < self.segments_served_from() {
-            return match self.may_read_disk() && self.reads.has_room_for_consumer() {
+            return match self.may_read_disk() && self.reads.has_free_consumer_slot() {
                 true => {
                     let id = self.note_read(PendingRead::Consumer);
                     self.read_snapshot(id, from, bytes_max);
@@ -109,7 +109,7 @@ impl Replica {
         match self.tail.lend(from, bytes_max, end) {
             Some(parts) if parts.is_empty() => CommittedRead::AtEnd,
             Some(parts) => CommittedRead::Records(parts),
-            None if !self.may_read_disk() || !self.reads.has_room_for_consumer() => {
+            None if !self.may_read_disk() || !self.reads.has_free_consumer_slot() => {
                 CommittedRead::Busy
             }
             None => match self.index.plan_for_consumer(from, bytes_max, end) {

@@ -112,7 +112,7 @@ impl Replica {
 
     /// Appends a validated batch if its conditions hold. `hashed` holds the precomputed keys of a
     /// compressed batch.
-    pub(crate) fn append_if_met(
+    pub(crate) fn append_if_conditions_hold(
         &mut self,
         now: Now,
         new: NewBatch,
@@ -179,7 +179,8 @@ impl Replica {
         let known_from = restored.map_or(data_end, |info| {
             info.tombstones_from.min(info.id.offset).max(data_end)
         });
-        check_places(keys, data_end, known_from..=base).map_err(AppendError::Failed)?;
+        check_position_conditions(keys, data_end, known_from..=base)
+            .map_err(AppendError::Failed)?;
         let Some(index) = self.derived.keys.index.as_mut().filter(|_| is_indexed) else {
             return Ok(());
         };
@@ -206,9 +207,9 @@ impl Replica {
             refusal.producer_id >= 0
                 && self.served_conditions() != Conditions::Off
                 && !self.lacks_disk_space()
-                && self.used_up_quota().is_none()
+                && self.exhausted_quota().is_none()
         };
-        if refusal.failed.is_none() && !is_kept() || !self.has_room_for_refusals() {
+        if refusal.failed.is_none() && !is_kept() || !self.has_space_for_refusals() {
             return Ok(None);
         }
         let placed = self.append_as_leader(now, &refusal.batch(now.wall_ms), 1);
@@ -218,7 +219,7 @@ impl Replica {
 
 /// Checks the `quorate.if.end` and `quorate.if.part` conditions. An expected end matches if it
 /// equals `data_end` or lies in `ends`.
-fn check_places(
+fn check_position_conditions(
     keys: &BatchKeys,
     data_end: Offset,
     ends: RangeInclusive<Offset>,

@@ -47,8 +47,8 @@ impl Derived {
 
     /// Applies a voter set record, including any cleanup policy that it carries.
     pub(crate) fn note_set(&mut self, set: &LoggedSet) {
-        self.policies.note(set);
-        self.voters.note(set);
+        self.policies.apply_voter_set(set);
+        self.voters.apply_voter_set(set);
     }
 
     pub(super) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {

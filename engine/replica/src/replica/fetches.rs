@@ -31,7 +31,7 @@ impl Replica {
             match self.tail.lend(from, bytes_max, end) {
                 Some(parts) => records = parts,
                 // An error makes the replica ask again after its backoff.
-                None if !self.may_read_disk() || !self.reads.has_room() => {
+                None if !self.may_read_disk() || !self.reads.has_free_slot() => {
                     response.error = ErrorCode::UNKNOWN_SERVER_ERROR;
                 }
                 None => {
@@ -47,7 +47,7 @@ impl Replica {
                     }
                 }
             }
-            self.tell_end(token, &mut response, tell_end, &records);
+            self.report_response_end(token, &mut response, tell_end, &records);
         }
         self.emit(Work::Respond(token, Response::Fetch(response), records));
     }
@@ -72,14 +72,14 @@ impl Replica {
             }
             Err(error) => response.error = error,
         }
-        self.tell_end(token, &mut response, tell_end, &parts);
+        self.report_response_end(token, &mut response, tell_end, &parts);
         let response = Response::Fetch(response);
         self.emit(Work::Respond(token, response, parts));
     }
 
     /// Tells the follower and the Raft core where a response's records end, so that a fetch session
     /// continues from there.
-    pub(super) fn tell_end(
+    pub(super) fn report_response_end(
         &mut self,
         token: RequestToken,
         response: &mut FetchResponse,

@@ -16,9 +16,9 @@ pub const FULL_DISK_RETRY_MS: u64 = 1000;
 /// The most recent request to persist the election state, kept for retries.
 #[derive(Debug, Default)]
 pub(super) struct LastElection {
-    asked: Option<(ElectionSeq, ElectionState)>,
+    pending_write: Option<(ElectionSeq, ElectionState)>,
     /// When to retry the write after it failed on a full disk.
-    again_at: Option<Instant>,
+    retry_at: Option<Instant>,
 }
 
 impl Replica {
@@ -41,7 +41,7 @@ impl Replica {
         self.raft.is_disk_full() || self.raft.is_majority_full()
     }
 
-    pub(super) fn on_disk_room(&mut self, now: Now, has_room: bool) {
+    pub(super) fn on_disk_space(&mut self, now: Now, has_room: bool) {
         self.space.is_log_full = !has_room;
         self.report_disk_space(now);
     }
@@ -60,8 +60,8 @@ impl Replica {
 
     pub(super) fn persist_election(&mut self, seq: ElectionSeq, election: ElectionState) {
         self.last_election = LastElection {
-            asked: Some((seq, election)),
-            again_at: None,
+            pending_write: Some((seq, election)),
+            retry_at: None,
         };
         self.emit(Work::PersistElection(seq, election));
     }
@@ -70,21 +70,21 @@ impl Replica {
     /// supersedes it.
     pub fn on_election_found_no_room(&mut self, now: Now, seq: ElectionSeq) {
         let last = &mut self.last_election;
-        if last.asked.is_some_and(|(asked, _)| asked == seq) {
-            last.again_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
+        if last.pending_write.is_some_and(|(asked, _)| asked == seq) {
+            last.retry_at = Some(now.instant.plus_ms(FULL_DISK_RETRY_MS));
         }
     }
 
     pub(super) fn save_election_again(&mut self, now: Now) {
         let last = &mut self.last_election;
-        if last.again_at.is_some_and(|at| at <= now.instant) {
-            last.again_at = None;
-            let (seq, election) = last.asked.expect("it found no room");
+        if last.retry_at.is_some_and(|at| at <= now.instant) {
+            last.retry_at = None;
+            let (seq, election) = last.pending_write.expect("it found no room");
             self.emit(Work::PersistElection(seq, election));
         }
     }
 
     pub(super) fn election_deadline(&self) -> Option<Instant> {
-        self.last_election.again_at
+        self.last_election.retry_at
     }
 }

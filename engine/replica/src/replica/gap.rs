@@ -10,22 +10,23 @@ use quorate_raft::{Instant, OffsetAndEpoch};
 impl Replica {
     /// Returns the offset and epoch to which the restored snapshot must be copied, if that copy can
     /// start.
-    fn wanted_copy(&self) -> Option<OffsetAndEpoch> {
+    fn snapshot_copy_target(&self) -> Option<OffsetAndEpoch> {
         let is_idle = !self.snapshots.is_making() && !self.snapshots.stored().is_empty();
         self.raft.agreed_start().filter(|_| is_idle)
     }
 
     pub(super) fn gap_deadline(&self) -> Option<Instant> {
-        self.wanted_copy().map(|_| self.next_snapshot_try())
+        self.snapshot_copy_target()
+            .map(|_| self.next_snapshot_try())
     }
 
     pub(super) fn advance_gap_copy(&mut self, now: Now) {
         let is_due = self.next_snapshot_try() <= now.instant;
-        let Some(to) = self.wanted_copy().filter(|_| is_due) else {
+        let Some(to) = self.snapshot_copy_target().filter(|_| is_due) else {
             return;
         };
         let from = Box::new(self.snapshots.stored()[0].clone());
-        self.snapshots.begin_making(from.bytes);
+        self.snapshots.begin_creation(from.bytes);
         let work = FileWork::CopyOverGap {
             dir: self.index.dir().to_path_buf(),
             from,
@@ -41,7 +42,7 @@ impl Replica {
         let set = whole.info.voters.as_ref();
         let set = set.filter(|set| !set.voters.is_only_policy());
         let voters = set.and_then(|set| voters_record(&self.derived.voters.listener, set));
-        self.loading.on_whole(whole.clone());
+        self.loading.on_download_complete(whole.clone());
         self.start_with_snapshot(whole);
         self.raft
             .on_gap_copied(now.instant, id, voters, &mut self.outputs);

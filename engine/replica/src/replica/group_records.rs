@@ -104,12 +104,12 @@ impl Replica {
 
     fn are_group_records_full(&self) -> bool {
         let max = self.group_log_bytes_max();
-        max.is_some_and(|max| self.group_bytes_from(self.counted_from()) >= max)
+        max.is_some_and(|max| self.group_bytes_from(self.quota_start_offset()) >= max)
     }
 
-    pub(super) fn has_room_for_refusals(&self) -> bool {
+    pub(super) fn has_space_for_refusals(&self) -> bool {
         let max = self.group_log_bytes_max();
-        max.is_none_or(|max| self.group_bytes_from(self.counted_from()) < max / 2)
+        max.is_none_or(|max| self.group_bytes_from(self.quota_start_offset()) < max / 2)
     }
 
     /// Returns consumer group offsets and storage usage, for monitoring.
@@ -123,7 +123,7 @@ impl Replica {
         GroupReport {
             offsets: states.group_offsets.clone(),
             members_bytes: states.group_members.bytes(),
-            log_bytes: self.group_bytes_from(self.counted_from()),
+            log_bytes: self.group_bytes_from(self.quota_start_offset()),
             log_bytes_max: self.group_log_bytes_max(),
             range: latest.map(|latest| (self.listed_earliest_offset(latest), latest)),
         }

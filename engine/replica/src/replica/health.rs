@@ -164,7 +164,7 @@ pub struct Vitals {
     pub unflushed_since: Option<Instant>,
     flushed: Offset,
     /// A leader high watermark that the local log has not reached yet, and when it was received.
-    awaited: Option<(Offset, Instant)>,
+    awaited_high_watermark: Option<(Offset, Instant)>,
 }
 
 impl Vitals {
@@ -174,8 +174,8 @@ impl Vitals {
         let raft = replica.raft();
         let end = raft.log_end_offset();
         match raft.following().filter(|leader| leader.has_fetched) {
-            Some(leader) => self.follow(now, end, leader.leader_high_watermark),
-            None => self.awaited = None,
+            Some(leader) => self.update_caught_up(now, end, leader.leader_high_watermark),
+            None => self.awaited_high_watermark = None,
         }
         let flushed = raft.flushed_offset();
         if flushed >= end {
@@ -188,13 +188,16 @@ impl Vitals {
 
     /// Updates `caught_up_at`. Reaching an earlier high watermark also counts, because under full
     /// load a follower may never reach the latest one.
-    fn follow(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
-        if let Some((_, at)) = self.awaited.take_if(|(awaited, _)| *awaited <= end) {
+    fn update_caught_up(&mut self, now: Instant, end: Offset, committed: Option<Offset>) {
+        if let Some((_, at)) = self
+            .awaited_high_watermark
+            .take_if(|(awaited, _)| *awaited <= end)
+        {
             self.caught_up_at = Some(at);
         }
         match committed {
             Some(committed) if committed <= end => self.caught_up_at = Some(now),
-            Some(committed) => _ = self.awaited.get_or_insert((committed, now)),
+            Some(committed) => _ = self.awaited_high_watermark.get_or_insert((committed, now)),
             None => {}
         }
     }
@@ -238,7 +241,7 @@ mod tests {
         let mut vitals = Vitals::default();
         for ms in (0..=60_000).step_by(100) {
             let now = Instant(0).plus_ms(i64::unsigned_abs(ms));
-            vitals.follow(now, Offset(ms), Some(Offset(ms + lag_ms)));
+            vitals.update_caught_up(now, Offset(ms), Some(Offset(ms + lag_ms)));
         }
         Some(Instant(0).plus_ms(60_000).ms_since(vitals.caught_up_at?))
     }

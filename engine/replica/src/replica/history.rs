@@ -16,7 +16,7 @@ impl Replica {
         stamp: Option<Stamp>,
         request: &Request,
     ) {
-        self.is_routine &= matches!(request, Request::Fetch(_));
+        self.is_replication_only &= matches!(request, Request::Fetch(_));
         let outputs = &mut self.outputs;
         self.raft
             .on_stamped_request(now.instant, token, sender, stamp, request, outputs);

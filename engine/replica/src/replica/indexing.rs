@@ -34,7 +34,7 @@ impl Replica {
         let keys = &self.derived.keys;
         KeyRules {
             needs_keys: self.needs_keys(),
-            admits: self.machine.admits,
+            admits: self.machine.record_filter,
             is_indexed: keys.index.is_some(),
             hasher: keys.hasher,
         }
@@ -120,11 +120,11 @@ impl Replica {
     }
 
     /// Advances the key index by one step, starting a disk read if needed.
-    pub(super) fn follow_keys(&mut self, now: Now) {
+    pub(super) fn advance_key_index(&mut self, now: Now) {
         self.apply_condition_settings();
         let keys = &mut self.derived.keys;
         let Some(index) = &mut keys.index else { return };
-        index.forget_undo(self.raft.high_watermark().unwrap_or_default());
+        index.trim_undo_log(self.raft.high_watermark().unwrap_or_default());
         let end = self.raft.log_end_offset();
         let Some(mut next) = keys.step(now.instant, end) else {
             return;

@@ -6,7 +6,7 @@
 //! replaces the log.
 
 use super::catch_up::DiskRead;
-use super::snapshots::PRESENT_MS;
+use super::snapshots::REPLICA_ACTIVE_MS;
 use super::{PendingRead, Replica, voters_record};
 use crate::now::Now;
 use crate::work::Work;
@@ -19,7 +19,7 @@ use quorate_storage::{Download, DownloadError, LogCommand, ReadError, SnapshotRe
 
 /// How long a snapshot stays pinned after its last chunk, so that the follower can resume fetching
 /// from its end.
-const LOADED_MS: u64 = 3_000;
+const SNAPSHOT_PIN_MS: u64 = 3_000;
 
 /// The state of outgoing and incoming snapshot transfers.
 #[derive(Debug, Default)]
@@ -28,10 +28,10 @@ pub(super) struct Loading {
     /// retained.
     served: Vec<(OffsetAndEpoch, Instant)>,
     /// The chunk from the FetchSnapshot response that is being processed.
-    piece: Bytes,
+    chunk: Bytes,
     download: Option<Download>,
     /// The sequence number of the latest chunk, used to ignore stale write results.
-    pieces: u64,
+    chunk_sequence: u64,
     /// Whether a partial download may exist on disk.
     has_file: bool,
     /// The most recently completed snapshot, held until it replaces the log.
@@ -40,11 +40,11 @@ pub(super) struct Loading {
 
 impl Loading {
     pub(super) fn on_piece(&mut self, piece: Bytes) {
-        self.piece = piece;
+        self.chunk = piece;
     }
 
     /// Holds a complete snapshot that is about to replace the log.
-    pub(super) fn on_whole(&mut self, whole: WholeSnapshot) {
+    pub(super) fn on_download_complete(&mut self, whole: WholeSnapshot) {
         self.loaded = Some(whole);
     }
 
@@ -53,8 +53,8 @@ impl Loading {
     }
 
     /// Pins a snapshot for a while because a backup is reading it.
-    pub(super) fn keep(&mut self, now: Now, id: OffsetAndEpoch) {
-        self.keep_for(now, id, PRESENT_MS);
+    pub(super) fn pin_for_backup(&mut self, now: Now, id: OffsetAndEpoch) {
+        self.keep_for(now, id, REPLICA_ACTIVE_MS);
     }
 
     fn keep_for(&mut self, now: Now, id: OffsetAndEpoch, ms: u64) {
@@ -64,7 +64,7 @@ impl Loading {
     }
 
     /// Returns the snapshots that are pinned by other replicas or backups.
-    pub(super) fn served(&self, now: Now) -> impl Iterator<Item = OffsetAndEpoch> {
+    pub(super) fn pinned_snapshots(&self, now: Now) -> impl Iterator<Item = OffsetAndEpoch> {
         let current = self
             .served
             .iter()
@@ -80,7 +80,7 @@ impl Replica {
             self.loading.has_file = false;
             self.loading.download = None;
             let dir = self.index.dir().to_path_buf();
-            self.work_on_files(FileWork::RemoveDownload(dir));
+            self.start_file_task(FileWork::RemoveDownload(dir));
         }
     }
 
@@ -95,14 +95,18 @@ impl Replica {
         let mut stored = self.snapshots.stored().iter();
         let info = stored.find(|info| info.id == response.id);
         let info = info.expect("the core knows what is stored");
-        if !self.reads.has_room() {
+        if !self.reads.has_free_slot() {
             return self.respond_without_piece(token, response, ErrorCode::UNKNOWN_SERVER_ERROR);
         }
         let bytes_max = usize::try_from(max_bytes).unwrap_or(0).max(1);
         let bytes_max = self.catch_up.bytes_max(now.instant, bytes_max);
         let position = u64::try_from(response.position).unwrap_or(0);
         let is_last = position + bytes_max as u64 >= info.bytes;
-        let until_ms = if is_last { LOADED_MS } else { PRESENT_MS };
+        let until_ms = if is_last {
+            SNAPSHOT_PIN_MS
+        } else {
+            REPLICA_ACTIVE_MS
+        };
         self.loading.keep_for(now, info.id, until_ms);
         let read = SnapshotRead::part(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::Piece { token, response });
@@ -146,7 +150,7 @@ impl Replica {
     }
 
     /// Emits a task that writes the snapshot chunk just received.
-    pub(super) fn store_piece(&mut self, id: OffsetAndEpoch, position: u64, size: u64) {
+    pub(super) fn store_chunk(&mut self, id: OffsetAndEpoch, position: u64, size: u64) {
         let begun = self.loading.download.take();
         let download = match begun.filter(|one| one.id() == id && one.stored() == position) {
             Some(download) => download,
@@ -160,13 +164,13 @@ impl Replica {
                 "loading a snapshot from the leader"
             );
         }
-        self.loading.pieces += 1;
+        self.loading.chunk_sequence += 1;
         self.loading.has_file = true;
         self.space.on_reservation_used();
         let store = Store {
-            number: self.loading.pieces,
+            number: self.loading.chunk_sequence,
             download,
-            bytes: std::mem::take(&mut self.loading.piece),
+            bytes: std::mem::take(&mut self.loading.chunk),
             size,
             dir: self.index.dir().to_path_buf(),
             limits: self.snapshots.limits,
@@ -183,7 +187,7 @@ impl Replica {
         result: Result<Option<Box<WholeSnapshot>>, DownloadError>,
     ) {
         // Another leader has started to send a snapshot in the meantime.
-        if number != self.loading.pieces {
+        if number != self.loading.chunk_sequence {
             return;
         }
         let (at, id, stored) = (now.instant, download.id(), download.stored());
@@ -233,7 +237,7 @@ impl Replica {
         self.loading.has_file = false;
         self.forget_snapshot_failures(now);
         self.before_loaded_snapshot(now, id);
-        self.loading.on_whole(whole.clone());
+        self.loading.on_download_complete(whole.clone());
         self.adopt_snapshot(whole);
         let out = &mut self.outputs;
         self.raft

@@ -31,12 +31,12 @@ pub struct MachineReport {
 #[derive(Default)]
 pub(crate) struct Machine {
     /// The state machine's filter for produced records, or `None` if there is no state machine.
-    pub(crate) admits: Option<Admits>,
+    pub(crate) record_filter: Option<Admits>,
     report: Option<MachineReport>,
     /// The lowest log offset that the state machine or a backup still needs.
     pub(super) needed_from: Option<Offset>,
     /// The latest captured state that is waiting to be written as a snapshot.
-    save: Option<Arc<StateSave>>,
+    pending_save: Option<Arc<StateSave>>,
     pub(super) reads: Vec<(ReadId, Result<Bytes, ErrorCode>)>,
 }
 
@@ -45,7 +45,7 @@ impl Replica {
     /// Registers a state machine. From then on, producers may append only records that `admits`
     /// accepts.
     pub fn attach_machine(&mut self, admits: Admits) {
-        self.machine.admits = Some(admits);
+        self.machine.record_filter = Some(admits);
     }
 
     /// Returns the latest state machine descriptor in the log, whether committed or not.
@@ -75,7 +75,7 @@ impl Replica {
     pub fn hand_over_for_state(&mut self, now: Now, successor: NodeId) {
         let (raft, outputs) = (&mut self.raft, &mut self.outputs);
         raft.hand_over_for_state(now.instant, successor, outputs);
-        self.is_routine = false;
+        self.is_replication_only = false;
         self.process_outputs(now);
     }
 
@@ -130,7 +130,7 @@ impl Replica {
         else {
             return CommittedRead::OutOfRange;
         };
-        self.loading.keep(now, info.id);
+        self.loading.pin_for_backup(now, info.id);
         let read = SnapshotRead::part_of_records(self.index.dir(), info, position, bytes_max);
         let id = self.note_read(PendingRead::LentSnapshot);
         self.emit(Work::ReadSnapshot(id, read));
@@ -143,7 +143,7 @@ impl Replica {
 
     /// Reports that the state machine could not read a snapshot, which triggers a check and repair.
     pub fn on_state_unreadable(&mut self, error: StorageError) {
-        self.is_routine = false;
+        self.is_replication_only = false;
         self.on_snapshot_unreadable(ReadError::Storage(error));
     }
 
@@ -170,15 +170,18 @@ impl Replica {
             || self.snapshot_failures().reason.is_some()
             || self.is_space_scarce()
                 && self.derived.replay.state().data_end > self.snapshot_start();
-        has_need && self.saves_state() && self.machine.save.is_none() && !self.snapshots.is_making()
+        has_need
+            && self.saves_state()
+            && self.machine.pending_save.is_none()
+            && !self.snapshots.is_making()
     }
 
     /// Queues a captured state to be hashed and written as a snapshot, replacing any that is still
     /// queued.
     pub fn save_state(&mut self, now: Now, save: Arc<StateSave>) {
-        self.machine.save = Some(save);
+        self.machine.pending_save = Some(save);
         self.snapshots.check_soon(now);
-        self.is_routine = false;
+        self.is_replication_only = false;
     }
 }
 
@@ -187,7 +190,7 @@ impl Replica {
     pub(super) fn saves_state(&self) -> bool {
         match self.logged_machine() {
             Some(machine) => !machine.is_compacted,
-            None => self.machine.admits.is_some(),
+            None => self.machine.record_filter.is_some(),
         }
     }
 
@@ -195,7 +198,7 @@ impl Replica {
     pub(super) fn plan_state(&mut self, now: Now) -> Option<SnapshotPlan> {
         let save = self
             .machine
-            .save
+            .pending_save
             .take_if(|save| save.state.end <= self.index.flushed_end())?;
         let cleanup = match self.saves_state() && save.state.end > self.snapshot_start() {
             true => Cleanup::Delete,

@@ -64,7 +64,7 @@ impl Replica {
 
     #[inline(never)]
     fn process_rare_output(&mut self, now: Now, output: Output, policy: Option<CleanupPolicy>) {
-        self.is_routine = false;
+        self.is_replication_only = false;
         match output {
             Output::Send { .. }
             | Output::RespondFetch { .. }
@@ -104,7 +104,7 @@ impl Replica {
                 max_bytes,
             } => self.respond_snapshot(now, token, response, max_bytes),
             Output::StoreSnapshot { id, position, size } => {
-                self.store_piece(id, position, size);
+                self.store_chunk(id, position, size);
             }
             Output::ReplaceLog {
                 id,

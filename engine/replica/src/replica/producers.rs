@@ -92,7 +92,7 @@ impl Replica {
         if self.lacks_disk_space() && !self.frees_space(batch) {
             return Err(ProduceError::DiskFull);
         }
-        if let Some(max) = self.used_up_quota().filter(|_| !self.frees_space(batch)) {
+        if let Some(max) = self.exhausted_quota().filter(|_| !self.frees_space(batch)) {
             return Err(ProduceError::QuotaUsedUp { max });
         }
         Ok(())

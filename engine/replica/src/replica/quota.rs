@@ -80,7 +80,7 @@ impl Replica {
     #[must_use]
     pub fn log_size(&self) -> LogSize {
         LogSize {
-            bytes: self.data_bytes_from(self.counted_from()) + self.snapshot_bytes(),
+            bytes: self.data_bytes_from(self.quota_start_offset()) + self.snapshot_bytes(),
             max: self.log_bytes_max,
         }
     }
@@ -115,7 +115,7 @@ impl Replica {
     ///
     /// The last segment can be removed only after further appends. If it is the only one, the part
     /// covered by the snapshot is not counted, since it could block those appends forever.
-    pub(super) fn counted_from(&self) -> Offset {
+    pub(super) fn quota_start_offset(&self) -> Offset {
         let last = Offset(self.index.flushed_end().0 - 1);
         let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
         match self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
@@ -131,7 +131,7 @@ impl Replica {
 
     /// Returns the quota if it is exhausted. This is checked before each append, so the log can
     /// exceed it by one batch.
-    pub(super) fn used_up_quota(&self) -> Option<u64> {
+    pub(super) fn exhausted_quota(&self) -> Option<u64> {
         (self.log_bytes_max).filter(|_| self.log_size().level() == QuotaLevel::UsedUp)
     }
 

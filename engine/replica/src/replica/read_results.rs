@@ -47,7 +47,7 @@ impl Replica {
                     false => error_code_of(&error),
                 };
                 damaged = unreadable;
-                self.unreadable = self.unreadable.or(unreadable);
+                self.damaged_records = self.damaged_records.or(unreadable);
                 self.emit(Work::ReadFault(error));
                 Err(code)
             }

@@ -75,21 +75,21 @@ impl Reads {
     }
 
     /// Cancels the reads for a peer request whose connection has closed.
-    pub(super) fn forget(&mut self, gone: RequestToken) {
+    pub(super) fn cancel_reads(&mut self, gone: RequestToken) {
         self.pending.retain(|_, (_, read)| match read {
             PendingRead::Replica { token, .. } | PendingRead::Piece { token, .. } => *token != gone,
             _ => true,
         });
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_free_slot(&self) -> bool {
         self.pending.len() < READS_MAX
     }
 
-    pub(super) fn has_room_for_consumer(&self) -> bool {
+    pub(super) fn has_free_consumer_slot(&self) -> bool {
         let reads = self.pending.values().map(|(_, read)| read);
         let consumers = reads
             .filter(|read| matches!(read, PendingRead::Consumer | PendingRead::Compacted { .. }));
-        self.has_room() && consumers.count() < CONSUMER_READS_MAX
+        self.has_free_slot() && consumers.count() < CONSUMER_READS_MAX
     }
 }

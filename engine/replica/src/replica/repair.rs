@@ -18,7 +18,7 @@ pub(super) const SCRUB_BYTES: usize = 1024 * 1024;
 pub(super) const SCRUB_PAUSE_MS: u64 = 250;
 
 /// Pause between two complete scrubs of the log.
-pub(super) const SCRUB_AGAIN_MS: u64 = 24 * 3600 * 1000;
+pub(super) const SCRUB_INTERVAL_MS: u64 = 24 * 3600 * 1000;
 
 /// Initial backoff after a failed repair. It doubles each time, up to `RETRY_MAX_MS`.
 const RETRY_MS: u64 = 500;
@@ -57,7 +57,7 @@ impl RepairAttempts {
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     /// The damaged offset range in each segment, by the segment's base offset.
-    known: BTreeMap<Offset, OffsetRange>,
+    damaged_ranges: BTreeMap<Offset, OffsetRange>,
     is_repairing: bool,
     tries: RepairAttempts,
     /// The next offset to scrub.
@@ -84,7 +84,7 @@ impl Replica {
     #[must_use]
     pub fn repair_state(&self) -> RepairState {
         let snapshot = self.snapshot_repair_state();
-        if self.damage.known.is_empty() || snapshot == RepairState::Lacking {
+        if self.damage.damaged_ranges.is_empty() || snapshot == RepairState::Lacking {
             return snapshot;
         }
         match self.damage.tries.are_many() {
@@ -111,7 +111,7 @@ impl Replica {
     ) -> Result<ReadId, ErrorCode> {
         let bytes_max = bytes_max.min(SCRUB_BYTES);
         let plan = self.index.plan(from, bytes_max, self.index.flushed_end());
-        let plan = plan.filter(|_| self.may_read_disk() && self.reads.has_room_for_consumer());
+        let plan = plan.filter(|_| self.may_read_disk() && self.reads.has_free_consumer_slot());
         let plan = plan.ok_or(ErrorCode::OFFSET_NOT_AVAILABLE)?;
         Ok(self.start_read(plan, PendingRead::Consumer))
     }
@@ -122,7 +122,7 @@ impl Replica {
             return None;
         }
         let damage = &self.damage;
-        let repair = !damage.known.is_empty() && !damage.is_repairing;
+        let repair = !damage.damaged_ranges.is_empty() && !damage.is_repairing;
         let scrub = (!damage.is_scrubbing).then_some(damage.scrub_at);
         let repair = repair.then_some(damage.tries.next_at);
         Instant::earliest([repair, scrub, self.snapshot_check_deadline()])
@@ -131,7 +131,7 @@ impl Replica {
     /// Records that `range` is unreadable and schedules its repair.
     pub(super) fn note_damage(&mut self, now: Now, range: OffsetRange) {
         let base = self.index.segment_of(range.first).unwrap_or(range.first);
-        if self.damage.known.insert(base, range).is_none() {
+        if self.damage.damaged_ranges.insert(base, range).is_none() {
             self.damage.tries.next_at = now.instant;
         }
     }
@@ -145,17 +145,22 @@ impl Replica {
         let start = self.index.log_start();
         if self
             .damage
-            .known
+            .damaged_ranges
             .first_key_value()
             .is_some_and(|(base, _)| *base < start)
         {
             // Trimmed segments are covered by a snapshot and need no repair.
-            self.damage.known.retain(|base, _| *base >= start);
+            self.damage.damaged_ranges.retain(|base, _| *base >= start);
             self.report_repair(now);
         }
         self.scrub(now);
         let is_due = !self.damage.is_repairing && self.damage.tries.next_at <= now.instant;
-        let Some((&base, &range)) = self.damage.known.first_key_value().filter(|_| is_due) else {
+        let Some((&base, &range)) = self
+            .damage
+            .damaged_ranges
+            .first_key_value()
+            .filter(|_| is_due)
+        else {
             return;
         };
         self.damage.tries.begin(now.instant);
@@ -192,7 +197,7 @@ impl Replica {
             }
             None => {
                 (damage.scrub_next, damage.scrub_end) = (Offset(0), None);
-                damage.scrub_at = now.instant.plus_ms(SCRUB_AGAIN_MS);
+                damage.scrub_at = now.instant.plus_ms(SCRUB_INTERVAL_MS);
             }
         }
     }
@@ -228,7 +233,7 @@ impl Replica {
                     batches,
                     "repaired the log: its damaged records came from another voter"
                 );
-                self.damage.known.remove(&repair.base());
+                self.damage.damaged_ranges.remove(&repair.base());
                 self.damage.tries = RepairAttempts::default();
                 self.report_repair(now);
             }
@@ -250,7 +255,7 @@ impl Replica {
     }
 
     pub(super) fn report_repair(&mut self, now: Now) {
-        let in_log = self.damage.known.values().next().copied();
+        let in_log = self.damage.damaged_ranges.values().next().copied();
         let rest = self.records_of_damaged_snapshot().or(in_log);
         self.raft
             .on_log_repaired(now.instant, rest, &mut self.outputs);

@@ -16,7 +16,7 @@
 //! early, the leader makes a new one. It compacts the records for that under every cleanup policy,
 //! because the damaged replica has already compacted or removed them.
 
-use super::repair::{RepairAttempts, SCRUB_AGAIN_MS, SCRUB_BYTES, SCRUB_PAUSE_MS};
+use super::repair::{RepairAttempts, SCRUB_BYTES, SCRUB_INTERVAL_MS, SCRUB_PAUSE_MS};
 use super::{PendingRead, ReadId, RepairState, Replica};
 use crate::now::Now;
 use crate::work::Work;
@@ -26,7 +26,7 @@ use quorate_storage::{ReadError, Reader, SnapshotError, SnapshotInfo, SnapshotRe
 use std::path::Path;
 
 /// Pause between two complete checks of a snapshot, as a multiple of the duration of one check.
-const CHECK_AGAIN_TIMES: u64 = 100;
+const CHECK_PAUSE_FACTOR: u64 = 100;
 
 /// The progress of the integrity check and repair of the newest snapshot.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub(super) struct SnapshotCheck {
     check_at: Instant,
     reading: Option<ReadId>,
     /// A file position at which another read failed, which is checked first.
-    suspect: Option<u64>,
+    suspect_position: Option<u64>,
     /// Whether the check has just found damage, to be handled at the end of the iteration.
     has_failed: bool,
     /// The repair's retry state, if the snapshot is damaged.
@@ -48,13 +48,13 @@ pub(super) struct SnapshotCheck {
 
 /// Returns the pause between two checks of a snapshot that consists of `pieces` chunks.
 fn check_pause_ms(pieces: u64) -> u64 {
-    (pieces * SCRUB_PAUSE_MS * CHECK_AGAIN_TIMES).min(SCRUB_AGAIN_MS)
+    (pieces * SCRUB_PAUSE_MS * CHECK_PAUSE_FACTOR).min(SCRUB_INTERVAL_MS)
 }
 
 impl SnapshotCheck {
     /// Postpones the first check of a snapshot that this replica has just written, unless it is
     /// small.
-    pub(super) fn on_made(&mut self, snapshot: &SnapshotInfo) {
+    pub(super) fn on_snapshot_created(&mut self, snapshot: &SnapshotInfo) {
         self.delay_ms = check_pause_ms(snapshot.bytes / SCRUB_BYTES as u64);
     }
 }
@@ -91,11 +91,11 @@ impl Replica {
     }
 
     /// Schedules a check of `position` if `path` is the newest snapshot, and returns whether it is.
-    fn suspect(&mut self, path: &Path, position: u64) -> bool {
+    fn schedule_check(&mut self, path: &Path, position: u64) -> bool {
         let newest = self.snapshots.newest();
         let is_newest = newest.is_some_and(|newest| newest.path(self.index.dir()) == path);
         if is_newest {
-            self.snapshot_check.suspect = Some(position);
+            self.snapshot_check.suspect_position = Some(position);
         }
         is_newest
     }
@@ -103,11 +103,11 @@ impl Replica {
     /// Schedules a check if `error` occurred in the newest snapshot, and returns whether it did.
     pub(super) fn suspect_snapshot(&mut self, error: &ReadError) -> bool {
         match error {
-            ReadError::Storage(error) => self.suspect(&error.path, error.position),
+            ReadError::Storage(error) => self.schedule_check(&error.path, error.position),
             ReadError::Corrupt {
                 segment, position, ..
-            } => self.suspect(segment, *position),
-            ReadError::Gone { segment, .. } => self.suspect(segment, 0),
+            } => self.schedule_check(segment, *position),
+            ReadError::Gone { segment, .. } => self.schedule_check(segment, 0),
         }
     }
 
@@ -115,8 +115,8 @@ impl Replica {
     /// built.
     pub(super) fn suspect_previous_snapshot(&mut self, error: &SnapshotError) {
         match error {
-            SnapshotError::Storage(error) => self.suspect(&error.path, error.position),
-            SnapshotError::Corrupt { path, position, .. } => self.suspect(path, *position),
+            SnapshotError::Storage(error) => self.schedule_check(&error.path, error.position),
+            SnapshotError::Corrupt { path, position, .. } => self.schedule_check(path, *position),
             SnapshotError::Read(_) | SnapshotError::Stopped => false,
         };
     }
@@ -159,7 +159,7 @@ impl Replica {
         }
         let newest = self.snapshots.newest().map(|newest| newest.id);
         if newest != self.snapshot_check.id {
-            self.on_other_snapshot(now, newest);
+            self.on_snapshot_changed(now, newest);
         }
         let has_failed = std::mem::take(&mut self.snapshot_check.has_failed);
         if has_failed {
@@ -172,7 +172,7 @@ impl Replica {
         let older = older.map(|older| older.id);
         let covered = older.map_or(Offset(0), |older| older.offset);
         if covered >= self.next_log_start() {
-            return self.on_other_snapshot(now, older);
+            return self.on_snapshot_changed(now, older);
         }
         if let Some(range) = self.records_of_damaged_snapshot()
             && self
@@ -190,14 +190,16 @@ impl Replica {
     /// Reads the next chunk of the snapshot to verify its integrity, if that is due.
     fn check_snapshot(&mut self, now: Now) {
         let check = &mut self.snapshot_check;
-        let is_due = check.suspect.is_some() || check.check_at <= now.instant;
+        let is_due = check.suspect_position.is_some() || check.check_at <= now.instant;
         let newest = self.snapshots.newest();
         let Some(newest) = newest.filter(|_| is_due && check.reading.is_none()) else {
             return;
         };
-        let reader = check.suspect.map_or(Reader::Scrub, |_| Reader::Node);
+        let reader = check
+            .suspect_position
+            .map_or(Reader::Scrub, |_| Reader::Node);
         let piece = SCRUB_BYTES as u64;
-        let start = check.suspect.take().unwrap_or_else(|| {
+        let start = check.suspect_position.take().unwrap_or_else(|| {
             let start = check.next;
             let is_last = start + piece >= newest.bytes;
             let pause_ms = match is_last {
@@ -236,13 +238,13 @@ impl Replica {
     pub(super) fn before_loaded_snapshot(&mut self, now: Now, id: OffsetAndEpoch) {
         let replaces = self.is_snapshot_damaged() && id.offset >= self.next_log_start();
         if replaces || self.snapshot_check.id == Some(id) {
-            self.on_other_snapshot(now, Some(id));
+            self.on_snapshot_changed(now, Some(id));
         }
     }
 
     /// Restarts the integrity check for snapshot `next`, and removes the previous one if it was
     /// damaged.
-    fn on_other_snapshot(&mut self, now: Now, next: Option<OffsetAndEpoch>) {
+    fn on_snapshot_changed(&mut self, now: Now, next: Option<OffsetAndEpoch>) {
         let was_damaged = self.is_snapshot_damaged();
         let check = SnapshotCheck {
             id: next,
@@ -262,7 +264,7 @@ impl Replica {
         );
         let info = self.snapshots.remove(damaged);
         if let Some(info) = info.filter(|_| next != before) {
-            self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
+            self.start_file_task(FileWork::Discard(info.path(self.index.dir())));
         }
         self.report_snapshots();
         self.report_repair(now);

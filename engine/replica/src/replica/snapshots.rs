@@ -24,14 +24,14 @@ const CHECK_MS: u64 = 250;
 const ASK_LEADER_MS: u64 = 60_000;
 
 /// Time after its last request for which a replica counts as active.
-pub(super) const PRESENT_MS: u64 = 10_000;
+pub(super) const REPLICA_ACTIVE_MS: u64 = 10_000;
 
 /// Maximum log size retained for lagging replicas, as a multiple of snapshot size plus snapshot
 /// interval. With less, a slow replica would download one snapshot after another.
-const HELD_MAX: u64 = 2;
+const RETAINED_LOG_FACTOR_MAX: u64 = 2;
 
 /// Log growth, in snapshot intervals, after which a snapshot counts as overdue.
-const LATE: u64 = 2;
+const OVERDUE_INTERVALS: u64 = 2;
 
 /// The status of log retention, snapshots and repair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,9 +62,9 @@ pub(crate) struct Snapshots {
     check_at: Instant,
     ask_leader_at: Instant,
     /// The progress of the snapshot being created: bytes read so far, and the estimated total.
-    making: Option<(Arc<AtomicU64>, u64)>,
+    creation_progress: Option<(Arc<AtomicU64>, u64)>,
     /// The end offset of the snapshot on which the one being created is based.
-    making_from: Option<Offset>,
+    base_snapshot_end: Option<Offset>,
     /// The new log start offset, while a trim is in progress.
     trimming_to: Option<Offset>,
     /// The base offset of the segment that contains the last recovery point.
@@ -100,15 +100,15 @@ impl Snapshots {
     }
 
     pub(super) fn is_making(&self) -> bool {
-        self.making.is_some()
+        self.creation_progress.is_some()
     }
 
     /// Marks a snapshot with about `bytes` of input as in progress, and returns its progress
     /// counter.
-    pub(super) fn begin_making(&mut self, bytes: u64) -> Arc<AtomicU64> {
+    pub(super) fn begin_creation(&mut self, bytes: u64) -> Arc<AtomicU64> {
         let progress = Arc::new(AtomicU64::new(0));
-        self.making_from = self.newest().map(|newest| newest.id.offset);
-        self.making = Some((Arc::clone(&progress), bytes));
+        self.base_snapshot_end = self.newest().map(|newest| newest.id.offset);
+        self.creation_progress = Some((Arc::clone(&progress), bytes));
         progress
     }
 
@@ -118,7 +118,7 @@ impl Snapshots {
 
     /// Stops waiting for a trim. When the writer replaces the log, it drops a trim that has not
     /// begun, and never reports that trim as complete.
-    pub(super) fn forget_trim(&mut self) {
+    pub(super) fn abandon_trim(&mut self) {
         self.trimming_to = None;
     }
 
@@ -158,7 +158,7 @@ impl Replica {
             .as_ref()
             .filter(|set| set.voters.is_only_policy())
         {
-            self.derived.policies.note(set);
+            self.derived.policies.apply_voter_set(set);
         }
         self.cleaner.on_start(&whole.info);
         self.adopt_snapshot(whole);
@@ -178,7 +178,7 @@ impl Replica {
     /// unknown.
     pub(crate) fn committed_policy(&self) -> CleanupPolicy {
         let committed = self.raft.high_watermark().unwrap_or(Offset(i64::MAX));
-        self.derived.policies.before(committed)
+        self.derived.policies.policy_before(committed)
     }
 
     /// Returns the newest snapshot on disk.
@@ -191,10 +191,14 @@ impl Replica {
     #[must_use]
     pub fn log_keeping(&self) -> LogKeeping {
         let newest = self.snapshots.newest();
-        let making = self.snapshots.making.as_ref().map(|(done, all)| {
-            let percent = 100 * done.load(Ordering::Relaxed) / (*all).max(1);
-            percent.min(99)
-        });
+        let making = self
+            .snapshots
+            .creation_progress
+            .as_ref()
+            .map(|(done, all)| {
+                let percent = 100 * done.load(Ordering::Relaxed) / (*all).max(1);
+                percent.min(99)
+            });
         LogKeeping {
             policy: self.cleanup_policy(),
             snapshot_end: newest.map(|newest| newest.id.offset),
@@ -240,7 +244,7 @@ impl Replica {
         if self.raft.gap() != Gap::Settled {
             return self.gap_deadline();
         }
-        (self.has_cleanup() || self.has_longer_log() || self.machine.admits.is_some())
+        (self.has_cleanup() || self.has_longer_log() || self.machine.record_filter.is_some())
             .then_some(self.snapshots.check_at)
     }
 
@@ -277,7 +281,7 @@ impl Replica {
     /// Records a recovery point once per segment, so that crash recovery can skip the log before
     /// it.
     fn note_recovery_point(&mut self) {
-        if let Some((at, states)) = self.derived.replay.known_at()
+        if let Some((at, states)) = self.derived.replay.committed_checkpoint()
             && let Some(base) = self.index.segment_of(at)
             && base > self.snapshots.recovery_segment
         {
@@ -288,7 +292,7 @@ impl Replica {
     }
 
     fn make_snapshot(&mut self, now: Now) {
-        if self.snapshots.making.is_some() || !self.may_make_snapshot(now) {
+        if self.snapshots.creation_progress.is_some() || !self.may_make_snapshot(now) {
             return;
         }
         // A state snapshot can replace a damaged one, whereas compaction would have to read it.
@@ -298,9 +302,10 @@ impl Replica {
             return;
         };
         let waiting_bytes = self.index.bytes_from(self.snapshot_start());
-        let is_late = self.is_space_scarce() || waiting_bytes > LATE * self.snapshots.interval();
+        let is_late =
+            self.is_space_scarce() || waiting_bytes > OVERDUE_INTERVALS * self.snapshots.interval();
         let plan = plan.late(is_late);
-        let progress = self.snapshots.begin_making(plan.work_bytes());
+        let progress = self.snapshots.begin_creation(plan.work_bytes());
         let (index, limits) = (&self.index, self.snapshots.limits);
         let task = SnapshotTask::Make {
             plan: Box::new(plan),
@@ -330,16 +335,16 @@ impl Replica {
         now: Now,
         made: Result<Option<Box<WholeSnapshot>>, SnapshotError>,
     ) {
-        let making = self.snapshots.making.take();
+        let making = self.snapshots.creation_progress.take();
         assert!(making.is_some(), "a snapshot was made without an order");
         // The leader's snapshot has replaced the files that this one was made of.
         let is_outdated =
-            self.snapshots.newest().map(|one| one.id.offset) > self.snapshots.making_from;
+            self.snapshots.newest().map(|one| one.id.offset) > self.snapshots.base_snapshot_end;
         let made = made.map_err(|error| match is_outdated {
             true => SnapshotError::Stopped,
             false => error,
         });
-        self.note_snapshot(now, made.as_ref().map(Option::is_some));
+        self.record_snapshot_result(now, made.as_ref().map(Option::is_some));
         match made {
             Ok(Some(whole)) if self.raft.gap() == Gap::Agreed => self.on_gap_copied(now, *whole),
             Ok(Some(whole)) => {
@@ -349,14 +354,14 @@ impl Replica {
                     bytes = info.bytes,
                     "made a snapshot of the log"
                 );
-                self.snapshot_check.on_made(info);
+                self.snapshot_check.on_snapshot_created(info);
                 self.adopt_snapshot(*whole);
                 self.apply_condition_settings();
                 self.snapshots.check_at = now.instant;
             }
             Err(SnapshotError::Read(error)) if self.was_removed(&error) => {}
             Err(SnapshotError::Read(error)) if self.index.unreadable(&error).is_some() => {
-                self.unreadable = self.unreadable.or(self.index.unreadable(&error));
+                self.damaged_records = self.damaged_records.or(self.index.unreadable(&error));
                 self.emit(Work::ReadFault(error));
             }
             Ok(None) | Err(_) => {}
@@ -367,7 +372,9 @@ impl Replica {
         let WholeSnapshot { info, producers } = whole;
         let newest = self.snapshots.newest().map(|newest| newest.id.offset);
         if newest.is_none_or(|newest| newest < info.id.offset) {
-            self.derived.replay.set_floor(info.id.offset, producers);
+            self.derived
+                .replay
+                .set_snapshot_state(info.id.offset, producers);
         }
         self.snapshots.add(info);
         self.report_snapshots();
@@ -387,7 +394,7 @@ impl Replica {
             return;
         }
         let (start, end) = (self.index.log_start(), newest.id.offset);
-        let held_bytes = HELD_MAX * (newest.bytes + self.snapshots.interval());
+        let held_bytes = RETAINED_LOG_FACTOR_MAX * (newest.bytes + self.snapshots.interval());
         let mut limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
             true => end,
             false => end.min(self.read_from(now, start)),
@@ -425,10 +432,10 @@ impl Replica {
         let replicas = described
             .iter()
             .flat_map(|quorum| quorum.voters.iter().chain(&quorum.observers));
-        let is_present = |at: Instant| now.instant.ms_since(at) < PRESENT_MS;
+        let is_present = |at: Instant| now.instant.ms_since(at) < REPLICA_ACTIVE_MS;
         let present = replicas.filter(|one| one.last_fetch.is_some_and(is_present));
         let ends = present.filter_map(|one| one.log_end_offset);
-        let loaded = self.loading.served(now).map(|id| id.offset);
+        let loaded = self.loading.pinned_snapshots(now).map(|id| id.offset);
         let reads = ends.chain(loaded).filter(|offset| *offset >= start);
         reads.min().unwrap_or(Offset(i64::MAX))
     }

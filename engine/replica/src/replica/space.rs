@@ -27,7 +27,7 @@ const MARGIN_BYTES_MAX: u64 = 32 << 20;
 
 /// Minimum interval between reservation attempts, and between low-yield snapshots, when space is
 /// scarce.
-const SCARCE_PAUSE_MS: u64 = 1_000;
+const LOW_SPACE_PAUSE_MS: u64 = 1_000;
 
 /// Initial backoff after a failed snapshot. It doubles each time, up to `RETRY_MAX_MS`.
 const RETRY_MS: u64 = 1_000;
@@ -50,21 +50,21 @@ pub(super) struct Space {
     /// Whether the log writer has reported a full disk.
     pub(super) is_log_full: bool,
     /// The number of file removal and space reservation tasks in flight.
-    pending: usize,
+    tasks_in_flight: usize,
     /// The offset below which the removal of snapshots has been requested.
     removed_below: Offset,
     /// The number of bytes reserved for the next snapshot.
-    held: u64,
-    asked: Option<Reservation>,
+    reserved_bytes: u64,
+    requested: Option<Reservation>,
     ask_at: Instant,
-    room: FreeSpace,
+    free_space: FreeSpace,
     failures: SnapshotFailures,
     failed_in_a_row: u32,
     /// Whether the last snapshot failed because the disk was full.
-    found_no_room: bool,
+    failed_on_full_disk: bool,
     make_at: Instant,
     /// The earliest time for another snapshot that would free only a little space.
-    small_at: Instant,
+    next_low_yield_at: Instant,
 }
 
 /// A disk space reservation in progress.
@@ -72,9 +72,9 @@ pub(super) struct Space {
 struct Reservation {
     kept: Arc<OnceLock<u64>>,
     /// The bytes needed for a snapshot as large as the previous one.
-    least: u64,
+    min_bytes: u64,
     /// The bytes needed for the largest possible snapshot.
-    enough: u64,
+    max_bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -90,16 +90,16 @@ enum FreeSpace {
 impl Space {
     /// Records that writing a snapshot has consumed the reserved space.
     pub(super) fn on_reservation_used(&mut self) {
-        (self.held, self.asked) = (0, None);
+        (self.reserved_bytes, self.requested) = (0, None);
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.is_log_full || self.room == FreeSpace::Lacking || self.found_no_room
+        self.is_log_full || self.free_space == FreeSpace::Lacking || self.failed_on_full_disk
     }
 
     fn forget_failures(&mut self) {
         self.failures.reason = None;
-        (self.failed_in_a_row, self.found_no_room) = (0, false);
+        (self.failed_in_a_row, self.failed_on_full_disk) = (0, false);
     }
 }
 
@@ -115,13 +115,13 @@ impl Replica {
     #[doc(hidden)]
     #[must_use]
     pub fn snapshot_room(&self) -> u64 {
-        self.space.held
+        self.space.reserved_bytes
     }
 
     /// Starts a file removal or space reservation. New snapshots wait for it, because they could
     /// reuse the name of a file being removed.
-    pub(super) fn work_on_files(&mut self, work: FileWork) {
-        self.space.pending += 1;
+    pub(super) fn start_file_task(&mut self, work: FileWork) {
+        self.space.tasks_in_flight += 1;
         let task = SnapshotTask::Store(Piece(work));
         self.emit(Work::Snapshot(task));
     }
@@ -129,33 +129,33 @@ impl Replica {
     pub(super) fn on_files_done(&mut self, now: Now) {
         let space = &mut self.space;
         assert!(
-            space.pending > 0,
+            space.tasks_in_flight > 0,
             "work on files has ended that never began"
         );
-        space.pending -= 1;
-        if space.pending > 0 {
+        space.tasks_in_flight -= 1;
+        if space.tasks_in_flight > 0 {
             return;
         }
         self.snapshots.check_soon(now);
-        let Some(asked) = space.asked.take() else {
+        let Some(asked) = space.requested.take() else {
             return;
         };
         let kept = asked.kept.get().copied();
-        space.held = kept.unwrap_or(0);
+        space.reserved_bytes = kept.unwrap_or(0);
         // Other disk errors will surface when the snapshot is written.
         let room = match kept {
-            Some(kept) if kept < asked.least => FreeSpace::Lacking,
-            Some(kept) if kept < asked.enough => FreeSpace::Scarce,
+            Some(kept) if kept < asked.min_bytes => FreeSpace::Lacking,
+            Some(kept) if kept < asked.max_bytes => FreeSpace::Scarce,
             _ => FreeSpace::Enough,
         };
-        if space.held < asked.enough {
-            space.ask_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
-        } else if space.found_no_room {
+        if space.reserved_bytes < asked.max_bytes {
+            space.ask_at = now.instant.plus_ms(LOW_SPACE_PAUSE_MS);
+        } else if space.failed_on_full_disk {
             space.make_at = now.instant;
         }
-        match (space.room, room) {
+        match (space.free_space, room) {
             (FreeSpace::Enough | FreeSpace::Scarce, FreeSpace::Lacking) => tracing::error!(
-                bytes = asked.least,
+                bytes = asked.min_bytes,
                 "the disk is full: it has no space for the next snapshot. A leader rejects client \
                  appends and tries to transfer leadership. Free disk space; the node recovers \
                  within seconds, without a restart"
@@ -165,7 +165,7 @@ impl Replica {
             }
             _ => {}
         }
-        space.room = room;
+        space.free_space = room;
         self.report_disk_space(now);
     }
 
@@ -174,7 +174,7 @@ impl Replica {
     pub(super) fn is_space_scarce(&self) -> bool {
         let is_half_used = |room: u64| self.index.bytes() >= room / 2;
         self.space.is_full()
-            || self.space.room != FreeSpace::Enough
+            || self.space.free_space != FreeSpace::Enough
             || self.quota_for_batches().is_some_and(is_half_used)
     }
 
@@ -200,36 +200,41 @@ impl Replica {
         }
         let (space, snapshots) = (&self.space, &self.snapshots);
         // Each of these operations occupies disk space temporarily.
-        let is_busy = space.pending > 0 || self.loading.has_file() || snapshots.is_trimming();
+        let is_busy =
+            space.tasks_in_flight > 0 || self.loading.has_file() || snapshots.is_trimming();
         if is_busy || snapshots.is_making() || space.ask_at > now.instant {
             return;
         }
-        let (least, enough) = match cleanup {
+        let (min_bytes, max_bytes) = match cleanup {
             Cleanup::Keep => (0, 0),
             Cleanup::Delete => (SLACK_BYTES, SLACK_BYTES),
             Cleanup::Compact => {
-                let least = snapshots.newest().map_or(0, |newest| newest.bytes) + SLACK_BYTES;
-                (least, least + self.index.bytes_from(self.snapshot_start()))
+                let min_bytes = snapshots.newest().map_or(0, |newest| newest.bytes) + SLACK_BYTES;
+                (
+                    min_bytes,
+                    min_bytes + self.index.bytes_from(self.snapshot_start()),
+                )
             }
         };
-        let has_it = space.held >= enough && (enough > 0 || space.held == 0);
-        if has_it && space.room == FreeSpace::Enough {
+        let has_it =
+            space.reserved_bytes >= max_bytes && (max_bytes > 0 || space.reserved_bytes == 0);
+        if has_it && space.free_space == FreeSpace::Enough {
             return;
         }
         let kept = Arc::new(OnceLock::new());
         let work = FileWork::ReserveSpace {
             dir: self.index.dir().to_path_buf(),
-            held: space.held,
+            held: space.reserved_bytes,
             // Add a margin, so that a growing log rarely needs a new reservation.
-            wanted: least..=enough + (enough / 8).min(MARGIN_BYTES_MAX),
+            wanted: min_bytes..=max_bytes + (max_bytes / 8).min(MARGIN_BYTES_MAX),
             kept: Arc::clone(&kept),
         };
-        self.space.asked = Some(Reservation {
+        self.space.requested = Some(Reservation {
             kept,
-            least,
-            enough,
+            min_bytes,
+            max_bytes,
         });
-        self.work_on_files(work);
+        self.start_file_task(work);
     }
 
     /// Removes all but the newest snapshot. Snapshots being downloaded are kept unless the disk is
@@ -243,7 +248,10 @@ impl Replica {
         let Some(newest) = newest.filter(|_| !self.is_snapshot_damaged()) else {
             return;
         };
-        let served = self.loading.served(now).filter(|_| !self.space.is_full());
+        let served = self
+            .loading
+            .pinned_snapshots(now)
+            .filter(|_| !self.space.is_full());
         let served: Vec<_> = served.collect();
         let stored = self.snapshots.stored().iter().map(|info| info.id);
         let older = stored.take_while(|id| id.offset < newest);
@@ -254,14 +262,14 @@ impl Replica {
         for id in unread {
             let info = self.snapshots.remove(id).expect("it is stored");
             self.report_snapshots();
-            self.work_on_files(FileWork::Discard(info.path(self.index.dir())));
+            self.start_file_task(FileWork::Discard(info.path(self.index.dir())));
         }
         if std::mem::replace(&mut self.space.removed_below, below) >= below {
             return;
         }
         self.snapshots.remove_below(below);
         self.report_snapshots();
-        self.space.pending += 1;
+        self.space.tasks_in_flight += 1;
         let dir = self.index.dir().to_path_buf();
         let task = SnapshotTask::Remove { dir, below };
         self.emit(Work::Snapshot(task));
@@ -283,13 +291,13 @@ impl Replica {
     pub(super) fn may_make_snapshot(&self, now: Now) -> bool {
         // Space is reserved after the trim. Without the reservation, appends could fill the disk
         // meanwhile.
-        let awaits_room = self.space.held == 0 && self.snapshots.is_trimming();
-        self.space.pending == 0 && self.space.make_at <= now.instant && !awaits_room
+        let awaits_room = self.space.reserved_bytes == 0 && self.snapshots.is_trimming();
+        self.space.tasks_in_flight == 0 && self.space.make_at <= now.instant && !awaits_room
     }
 
     /// Returns the end offset and policy for a snapshot, if one should be created now. `is_due`
     /// says whether the regular compaction schedule calls for one.
-    pub(super) fn order_snapshot(
+    pub(super) fn plan_due_snapshot(
         &self,
         now: Now,
         (committed, policy): (Offset, CleanupPolicy),
@@ -316,16 +324,16 @@ impl Replica {
                 let may_have_lost_records =
                     self.snapshots.newest().is_some() || self.derived.policies.newest().is_some();
                 let wanted = wanted.filter(|_| may_have_lost_records);
-                let hidden = Some(self.cleaner.hidden_by_voters()).filter(is_possible);
+                let hidden = Some(self.cleaner.compacted_by_all_voters()).filter(is_possible);
                 wanted.max(hidden).map(|wanted| (wanted, compact))
             }
-            Cleanup::Compact if space.found_no_room && start < end => {
+            Cleanup::Compact if space.failed_on_full_disk && start < end => {
                 let part = (end.0 - start.0) >> (space.failed_in_a_row % 4);
                 Some((Offset(start.0 + part.max(1)), policy))
             }
             Cleanup::Compact => {
                 let frees_much = |room: u64| self.index.bytes_from(start) >= room / 4;
-                let is_worth = space.small_at <= now.instant
+                let is_worth = space.next_low_yield_at <= now.instant
                     || self.quota_for_batches().is_some_and(frees_much);
                 let is_urgent = start < end && self.is_space_scarce() && is_worth;
                 (is_due || is_urgent || wanted.is_some()).then_some((committed, policy))
@@ -335,17 +343,19 @@ impl Replica {
 
     /// Updates the reservation and retry state after a snapshot attempt. `Ok(false)` means that no
     /// snapshot was written.
-    pub(super) fn note_snapshot(&mut self, now: Now, made: Result<bool, &SnapshotError>) {
+    pub(super) fn record_snapshot_result(&mut self, now: Now, made: Result<bool, &SnapshotError>) {
         let is_compacted = self.cleanup_policy().cleanup == Cleanup::Compact;
         let space = &mut self.space;
         if !matches!(made, Ok(false)) {
-            space.small_at = now.instant.plus_ms(SCARCE_PAUSE_MS);
+            space.next_low_yield_at = now.instant.plus_ms(LOW_SPACE_PAUSE_MS);
             space.on_reservation_used();
             space.ask_at = now.instant;
         }
         match made {
             // A partial range may contain no complete batch, so try a different fraction next.
-            Ok(false) if is_compacted => space.failed_in_a_row += u32::from(space.found_no_room),
+            Ok(false) if is_compacted => {
+                space.failed_in_a_row += u32::from(space.failed_on_full_disk)
+            }
             Ok(_) => space.forget_failures(),
             Err(SnapshotError::Stopped) => {}
             Err(SnapshotError::Read(error)) if self.was_removed(error) => {}
@@ -359,7 +369,7 @@ impl Replica {
         let space = &mut self.space;
         let pause_ms = RETRY_MS << space.failed_in_a_row.min(10);
         space.make_at = now.instant.plus_ms(pause_ms.min(RETRY_MAX_MS));
-        space.found_no_room =
+        space.failed_on_full_disk =
             matches!(error, SnapshotError::Storage(error) if is_no_room(&error.source));
         space.failed_in_a_row += 1;
         space.failures.count += 1;

@@ -8,17 +8,17 @@ use quorate_storage::{ReadError, TimeIndex, TimeQuery, TimeSearch, TimedRecord};
 #[derive(Debug, Default)]
 pub(super) struct Times {
     /// The cached timestamp index, which is moved into each search while it runs.
-    known: TimeIndex,
-    found: Option<Result<Option<TimedRecord>, ErrorCode>>,
+    cached_index: TimeIndex,
+    result: Option<Result<Option<TimedRecord>, ErrorCode>>,
 }
 
 impl Replica {
     /// Starts a timestamp search. Its result must be collected with [`Self::take_found`] before the
     /// next search starts.
     pub(crate) fn search_by_time(&mut self, query: TimeQuery) {
-        assert!(self.times.found.is_none(), "the last search has no taker");
+        assert!(self.times.result.is_none(), "the last search has no taker");
         let Some(end) = self.visible_end().filter(|_| self.may_read_disk()) else {
-            self.times.found = Some(Err(ErrorCode::OFFSET_NOT_AVAILABLE));
+            self.times.result = Some(Err(ErrorCode::OFFSET_NOT_AVAILABLE));
             return;
         };
         let unflushed = self.tail.read(self.index.flushed_end(), usize::MAX, end);
@@ -29,7 +29,7 @@ impl Replica {
             readable: self.earliest_offset()..end,
             unflushed: unflushed.unwrap_or_default(),
         };
-        let known = std::mem::take(&mut self.times.known);
+        let known = std::mem::take(&mut self.times.cached_index);
         self.emit(Work::Snapshot(SnapshotTask::Search(
             Box::new(search),
             known,
@@ -39,24 +39,24 @@ impl Replica {
     pub(super) fn on_searched(
         &mut self,
         found: Result<Option<TimedRecord>, ReadError>,
-        known: TimeIndex,
+        cached_index: TimeIndex,
     ) {
         let found = found.map_err(|error| {
             self.suspect_snapshot(&error);
             if !matches!(error, ReadError::Gone { .. }) {
-                self.unreadable = self.unreadable.or(self.index.unreadable(&error));
+                self.damaged_records = self.damaged_records.or(self.index.unreadable(&error));
                 self.emit(Work::ReadFault(error));
             }
             // Clients retry. By then the records are repaired, or a new snapshot has them.
             ErrorCode::OFFSET_NOT_AVAILABLE
         });
         self.times = Times {
-            known,
-            found: Some(found),
+            cached_index,
+            result: Some(found),
         };
     }
 
     pub(crate) fn take_found(&mut self) -> Option<Result<Option<TimedRecord>, ErrorCode>> {
-        self.times.found.take()
+        self.times.result.take()
     }
 }

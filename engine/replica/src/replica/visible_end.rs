@@ -11,7 +11,7 @@ impl Replica {
     /// Returns the end of the committed data records, as reported by ListOffsets, if it is known.
     pub(crate) fn latest_offset(&self) -> Option<Offset> {
         let (committed, states) = (self.raft.high_watermark()?, self.derived_state()?);
-        let data_end = self.derived.replay.data_before(committed);
+        let data_end = self.derived.replay.data_end_before(committed);
         let readable_from = self.snapshot().and_then(|info| info.readable_from);
         let least = readable_from.unwrap_or(self.raft.log_start_offset());
         Some(data_end.min(states.data_end).max(least).min(committed))

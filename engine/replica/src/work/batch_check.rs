@@ -15,7 +15,7 @@ use quorate_wire::produce::ProduceRequest;
 const BATCHES_PER_REQUEST: u64 = 2;
 
 /// Maximum number of invalid records per batch that a response lists.
-const NAMED_RECORDS_MAX: usize = 100;
+const REPORTED_RECORDS_MAX: usize = 100;
 
 /// Identifies a job that was passed to a worker thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -161,7 +161,7 @@ impl ValidationResults {
         match &checked {
             Err(fault) => self.faults.push((place, fault.clone())),
             Ok(_) if key_rules.has_any() => {
-                let refused = key_rules.refused(batch, decompressor);
+                let refused = key_rules.record_errors(batch, decompressor);
                 self.faults.extend(refused.map(|fault| (place, fault)));
             }
             Ok(_) => {}
@@ -250,8 +250,8 @@ impl KeyRules {
         self.needs_keys || self.admits.is_some()
     }
 
-    /// Returns an error for each record that breaks these rules, up to `NAMED_RECORDS_MAX`.
-    pub(crate) fn refused<'a>(
+    /// Returns an error for each record that breaks these rules, up to `REPORTED_RECORDS_MAX`.
+    pub(crate) fn record_errors<'a>(
         self,
         batch: &'a [u8],
         decompressor: &'a mut Decompressor,
@@ -268,6 +268,6 @@ impl KeyRules {
             };
             Some(BatchError::Record { index, fault })
         });
-        faults.take(NAMED_RECORDS_MAX)
+        faults.take(REPORTED_RECORDS_MAX)
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct KeyChange {
     /// The record's offset relative to the start of its batch.
     pub record: u32,
     pub has_value: bool,
-    /// The place of the key's stem in [`BatchKeys::stems`].
+    /// The place of the key's stem in [`BatchKeys::key_prefixes`].
     stem_start: usize,
     stem_length: u16,
 }
@@ -55,7 +55,7 @@ pub(crate) struct BatchKeys {
     pub misspelt: Option<u32>,
     /// The leading bytes of each key. A whole key ends with an added zero, so that it does not
     /// stand for all longer keys.
-    stems: Vec<u8>,
+    key_prefixes: Vec<u8>,
     /// The average size of a record, with its share of the batch header.
     pub record_bytes: u64,
 }
@@ -66,23 +66,23 @@ impl BatchKeys {
     }
 
     pub(crate) fn stem_of(&self, change: &KeyChange) -> &[u8] {
-        &self.stems[change.stem_start..][..change.stem_length.into()]
+        &self.key_prefixes[change.stem_start..][..change.stem_length.into()]
     }
 
     pub(crate) fn push(&mut self, hasher: KeyHasher, key: &[u8], record: u32, has_value: bool) {
-        let stem_start = self.stems.len();
+        let stem_start = self.key_prefixes.len();
         if let Some(leading) = key.get(..STEM_BYTES_MAX) {
-            self.stems.extend_from_slice(leading);
+            self.key_prefixes.extend_from_slice(leading);
         } else {
-            self.stems.extend_from_slice(key);
-            self.stems.push(0);
+            self.key_prefixes.extend_from_slice(key);
+            self.key_prefixes.push(0);
         }
         self.changes.push(KeyChange {
             key: hasher.hash(key),
             record,
             has_value,
             stem_start,
-            stem_length: (self.stems.len() - stem_start) as u16,
+            stem_length: (self.key_prefixes.len() - stem_start) as u16,
         });
     }
 
@@ -100,7 +100,7 @@ impl BatchKeys {
         self.changes.clear();
         self.conditions.clear();
         self.misspelt = None;
-        self.stems.clear();
+        self.key_prefixes.clear();
         let count = u64::from(header.count.unsigned_abs().max(1));
         self.record_bytes = (header.size as u64).div_ceil(count);
         for found in keyed_records(header, plain) {

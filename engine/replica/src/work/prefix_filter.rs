@@ -8,7 +8,7 @@ use quorate_raft::Offset;
 pub(crate) const INLINE_BYTES_MAX: usize = 8 << 10;
 
 /// Decompressed size after which a filter job stops early, so that other readers are not starved.
-const PLAIN_BYTES_MAX: usize = 8 << 20;
+const DECOMPRESSED_BYTES_MAX: usize = 8 << 20;
 
 /// The result of [`filter`].
 #[derive(Debug)]
@@ -30,7 +30,7 @@ fn batches_in(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
 }
 
 /// Returns whether the slice can be filtered inline: it is small, uncompressed and reaches `end`.
-pub(crate) fn is_quick(slice: &[Bytes], end: Offset) -> bool {
+pub(crate) fn can_run_inline(slice: &[Bytes], end: Offset) -> bool {
     let (mut bytes, mut reached) = (0, Offset(0));
     for (header, _) in batches_in(slice) {
         (bytes, reached) = (bytes + header.size, header.end_offset());
@@ -64,7 +64,7 @@ pub(crate) fn filter(
         };
         select_records(&header, batch, plain, wanted, &mut records);
         plain_bytes += plain.len();
-        if plain_bytes >= PLAIN_BYTES_MAX {
+        if plain_bytes >= DECOMPRESSED_BYTES_MAX {
             break;
         }
     }

@@ -109,7 +109,7 @@ pub enum SnapshotDone {
     Removed,
 }
 
-fn whole<D: Disk>(
+fn load_whole_snapshot<D: Disk>(
     disk: &D,
     dir: &Path,
     info: SnapshotInfo,
@@ -134,7 +134,7 @@ impl SnapshotTask {
                     pace(bytes)
                 };
                 let made = plan.run(disk, &mut counted).and_then(|made| match made {
-                    Some(info) => Ok(Some(whole(disk, &dir, info, limits)?)),
+                    Some(info) => Ok(Some(load_whole_snapshot(disk, &dir, info, limits)?)),
                     None => Ok(None),
                 });
                 SnapshotDone::Made(made)
@@ -167,7 +167,8 @@ impl FileWork {
                 limits,
             } => {
                 let copied = copy_over_gap(disk, &dir, &from, to);
-                let made = copied.and_then(|info| Ok(whole(disk, &dir, info, limits)?));
+                let made =
+                    copied.and_then(|info| Ok(load_whole_snapshot(disk, &dir, info, limits)?));
                 return SnapshotDone::Made(made.map(Some));
             }
             Self::RemoveDownload(dir) => Download::remove_unfinished(disk, &dir),
@@ -193,7 +194,12 @@ impl Store {
         let mut download = self.download;
         let stored = download.store(disk, &self.bytes, self.size);
         let result = stored.and_then(|stored| match stored {
-            Some(info) => Ok(Some(whole(disk, &self.dir, info, self.limits)?)),
+            Some(info) => Ok(Some(load_whole_snapshot(
+                disk,
+                &self.dir,
+                info,
+                self.limits,
+            )?)),
             None => Ok(None),
         });
         SnapshotDone::Stored {

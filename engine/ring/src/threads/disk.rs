@@ -21,7 +21,7 @@ const WORKERS_MAX: usize = 2;
 const DROP_WAIT: Duration = Duration::from_secs(2);
 
 /// A disk operation queued for the pool.
-pub(crate) struct Step {
+pub(crate) struct DiskOp {
     pub(crate) op: Op,
     pub(crate) user: u64,
     /// Whether the next operation may start only after this one fully succeeds.
@@ -42,9 +42,9 @@ pub(crate) struct Disk {
 struct Shared {
     queue: Mutex<Queue>,
     /// Signalled when work is queued or the pool is stopping.
-    wanted: Condvar,
+    work_available: Condvar,
     /// Signalled when a worker exits.
-    ended: Condvar,
+    worker_exited: Condvar,
     results: Mutex<Vec<Completion>>,
     waker: Waker,
 }
@@ -52,7 +52,7 @@ struct Shared {
 #[derive(Default)]
 struct Queue {
     /// Queued operations, which always form complete linked chains.
-    steps: VecDeque<Step>,
+    queued_ops: VecDeque<DiskOp>,
     idle: usize,
     running: usize,
     stop: bool,
@@ -64,8 +64,8 @@ impl Disk {
         Disk {
             shared: Arc::new(Shared {
                 queue: Mutex::default(),
-                wanted: Condvar::new(),
-                ended: Condvar::new(),
+                work_available: Condvar::new(),
+                worker_exited: Condvar::new(),
                 results: Mutex::default(),
                 waker,
             }),
@@ -77,7 +77,7 @@ impl Disk {
 
     /// Queues complete chains. If no worker exists and none can be spawned, they fail with the
     /// spawn error.
-    pub(crate) fn submit(&mut self, steps: &mut Vec<Step>, out: &mut Vec<Completion>) {
+    pub(crate) fn submit(&mut self, steps: &mut Vec<DiskOp>, out: &mut Vec<Completion>) {
         if steps.is_empty() {
             return;
         }
@@ -89,15 +89,15 @@ impl Disk {
         }
         self.in_flight += steps.len();
         let mut queue = self.shared.queue();
-        queue.steps.extend(steps.drain(..));
+        queue.queued_ops.extend(steps.drain(..));
         drop(queue);
         for _ in 0..chains.min(self.workers.len()) {
-            self.shared.wanted.notify_one();
+            self.shared.work_available.notify_one();
         }
     }
 
     /// Spawns the first worker thread unless it exists. From then on, no submission fails.
-    pub(crate) fn reserve(&mut self) -> io::Result<()> {
+    pub(crate) fn spawn_first_worker(&mut self) -> io::Result<()> {
         self.ensure_workers(usize::from(self.workers.is_empty()))
     }
 
@@ -150,10 +150,13 @@ impl Drop for Disk {
     fn drop(&mut self) {
         let mut queue = self.shared.queue();
         queue.stop = true;
-        let given_up = std::mem::take(&mut queue.steps);
-        self.shared.wanted.notify_all();
+        let given_up = std::mem::take(&mut queue.queued_ops);
+        self.shared.work_available.notify_all();
         let runs = |queue: &mut Queue| queue.running > 0;
-        let waited = self.shared.ended.wait_timeout_while(queue, DROP_WAIT, runs);
+        let waited = self
+            .shared
+            .worker_exited
+            .wait_timeout_while(queue, DROP_WAIT, runs);
         let (queue, timeout) = waited.unwrap_or_else(|error| error.into_inner());
         drop((queue, given_up));
         if !timeout.timed_out() {
@@ -179,18 +182,18 @@ impl Shared {
             self.waker.wake();
         }
         self.queue().running -= 1;
-        self.ended.notify_all();
+        self.worker_exited.notify_all();
     }
 
     /// Waits for the next linked chain. Returns `false` if the pool is stopping.
-    fn next_chain(&self, chain: &mut Vec<Step>) -> bool {
+    fn next_chain(&self, chain: &mut Vec<DiskOp>) -> bool {
         let mut queue = self.queue();
         queue.idle += 1;
-        let nothing = |queue: &mut Queue| queue.steps.is_empty() && !queue.stop;
-        let waited = self.wanted.wait_while(queue, nothing);
+        let nothing = |queue: &mut Queue| queue.queued_ops.is_empty() && !queue.stop;
+        let waited = self.work_available.wait_while(queue, nothing);
         queue = waited.unwrap_or_else(|error| error.into_inner());
         queue.idle -= 1;
-        while let Some(step) = queue.steps.pop_front() {
+        while let Some(step) = queue.queued_ops.pop_front() {
             let link = step.link;
             chain.push(step);
             if !link {
@@ -206,12 +209,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|error| error.into_inner())
 }
 
-fn run_chain(chain: &mut Vec<Step>, ended: &mut Vec<Completion>) {
+fn run_chain(chain: &mut Vec<DiskOp>, ended: &mut Vec<Completion>) {
     let mut broken = false;
     for mut step in chain.drain(..) {
         let result = match broken {
             true => -libc::ECANCELED,
-            false => carry_out(&mut step.op),
+            false => execute(&mut step.op),
         };
         broken |= !step.op.is_complete(result);
         ended.push(step.end(result));
@@ -219,7 +222,7 @@ fn run_chain(chain: &mut Vec<Step>, ended: &mut Vec<Completion>) {
 }
 
 /// Performs the operation's system call, and returns a byte count or negated errno.
-fn carry_out(op: &mut Op) -> i32 {
+fn execute(op: &mut Op) -> i32 {
     let result = match op {
         Op::Write {
             file,
@@ -248,7 +251,7 @@ fn carry_out(op: &mut Op) -> i32 {
     }
 }
 
-impl Step {
+impl DiskOp {
     fn end(self, result: i32) -> Completion {
         let kind: Option<CompletionKind> = self.op.finish(result);
         Completion {

@@ -44,7 +44,7 @@ const WAKE: u64 = u64::MAX;
 pub(super) struct Sockets {
     epoll: OwnedFd,
     /// Per-socket state, indexed by descriptor number.
-    endpoints: Vec<Endpoint>,
+    endpoints: Vec<SocketState>,
     /// Events from epoll that have not been processed yet.
     events: Vec<Event>,
     /// Listeners that hit the accept limit and may have more pending connections.
@@ -53,14 +53,14 @@ pub(super) struct Sockets {
 
 /// The epoll registration and waiting operations of one descriptor number.
 #[derive(Default)]
-struct Endpoint {
+struct SocketState {
     /// The socket last registered under this descriptor number.
     registered: Weak<OwnedFd>,
     /// Whether the last receive drained the socket and no read event has arrived since.
     is_drained: bool,
     /// Whether a hang-up, error or urgent data was reported, so that a short receive no longer
     /// implies a drained socket.
-    is_disturbed: bool,
+    has_exceptional_event: bool,
     /// Receives and accepts, oldest first.
     incoming: VecDeque<Key>,
     /// Sends and connects, oldest first.
@@ -82,7 +82,7 @@ impl Direction {
     }
 }
 
-impl Endpoint {
+impl SocketState {
     fn queue(&mut self, direction: Direction) -> &mut VecDeque<Key> {
         match direction {
             Direction::Incoming => &mut self.incoming,
@@ -92,7 +92,7 @@ impl Endpoint {
 }
 
 /// The outcome of attempting a socket operation.
-enum Tried {
+enum AttemptOutcome {
     Ended(CompletionKind),
     /// The operation would block and must wait for an epoll event.
     Blocked,
@@ -127,7 +127,7 @@ impl Sockets {
             let _ = ioctl_fionbio(socket, true);
         }
         if number >= self.endpoints.len() {
-            self.endpoints.resize_with(number + 1, Endpoint::default);
+            self.endpoints.resize_with(number + 1, SocketState::default);
         }
         let endpoint = &mut self.endpoints[number];
         let would_block = matches!(slot.op, Op::Recv { .. })
@@ -141,14 +141,14 @@ impl Sockets {
     }
 
     /// Removes a waiting operation from its socket's queue.
-    pub(super) fn forget(&mut self, key: Key, op: &Op) {
+    pub(super) fn remove_waiting_op(&mut self, key: Key, op: &Op) {
         let number = op.socket().expect("a socket operation").as_raw_fd() as usize;
         let queue = self.endpoints[number].queue(Direction::of(op));
         queue.retain(|waiting| *waiting != key);
     }
 
     /// Returns whether a listener must be retried without waiting for an event.
-    pub(super) fn has_more(&self) -> bool {
+    pub(super) fn needs_retry(&self) -> bool {
         !self.more.is_empty()
     }
 
@@ -189,7 +189,7 @@ impl Sockets {
                 continue;
             }
             let number = data as usize;
-            self.endpoints[number].is_disturbed |=
+            self.endpoints[number].has_exceptional_event |=
                 flags.intersects(broken | EventFlags::RDHUP | EventFlags::PRI);
             if flags.intersects(EventFlags::IN | broken) {
                 self.endpoints[number].is_drained = false;
@@ -214,15 +214,15 @@ impl Sockets {
             let slot = slots.get_mut(key);
             let user = slot.user;
             let kind = match attempt(&mut slot.op, user, out) {
-                Tried::Ended(kind) => kind,
-                Tried::Blocked => {
+                AttemptOutcome::Ended(kind) => kind,
+                AttemptOutcome::Blocked => {
                     let socket = slot.op.socket().expect("a socket operation").clone();
                     match self.ensure_registered(number, &socket) {
                         Ok(()) => return,
-                        Err(error) => failed(&mut slot.op, error),
+                        Err(error) => error_completion(&mut slot.op, error),
                     }
                 }
-                Tried::More => {
+                AttemptOutcome::More => {
                     if !self.more.contains(&number) {
                         self.more.push(number);
                     }
@@ -233,7 +233,7 @@ impl Sockets {
             if let CompletionKind::Received { buf, result } = &kind {
                 endpoint.is_drained = matches!(result, Ok(1..))
                     && buf.len() < buf.capacity()
-                    && !endpoint.is_disturbed;
+                    && !endpoint.has_exceptional_event;
             }
             endpoint.queue(direction).pop_front();
             slots.remove(key);
@@ -249,7 +249,7 @@ impl Sockets {
         }
         let flags =
             EventFlags::IN | EventFlags::OUT | EventFlags::RDHUP | EventFlags::PRI | EventFlags::ET;
-        (endpoint.is_drained, endpoint.is_disturbed) = (false, false);
+        (endpoint.is_drained, endpoint.has_exceptional_event) = (false, false);
         let data = EventData::new_u64(number as u64);
         match epoll::add(&self.epoll, socket, data, flags) {
             // The socket is still registered through an earlier `Arc`. Modifying the registration
@@ -263,7 +263,7 @@ impl Sockets {
 }
 
 /// Attempts an operation without blocking. If it finishes, its buffer moves into the completion.
-fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> Tried {
+fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> AttemptOutcome {
     match op {
         Op::Accept { listener } => attempt_accept(listener, user, out),
         Op::Connect {
@@ -285,27 +285,27 @@ fn attempt(op: &mut Op, user: u64, out: &mut Vec<Completion>) -> Tried {
     }
 }
 
-fn attempt_accept(listener: &OwnedFd, user: u64, out: &mut Vec<Completion>) -> Tried {
+fn attempt_accept(listener: &OwnedFd, user: u64, out: &mut Vec<Completion>) -> AttemptOutcome {
     for _ in 0..ACCEPT_BATCH_MAX {
         match accept_with(listener, SocketFlags::CLOEXEC) {
             Ok(socket) => {
                 let kind = CompletionKind::Accepted { socket };
                 out.push(Completion { user, kind });
             }
-            Err(Errno::AGAIN) => return Tried::Blocked,
+            Err(Errno::AGAIN) => return AttemptOutcome::Blocked,
             Err(Errno::INTR | Errno::CONNABORTED) => {}
             Err(error) => {
                 let error = Some(error.into());
-                return Tried::Ended(CompletionKind::AcceptEnded { error });
+                return AttemptOutcome::Ended(CompletionKind::AcceptEnded { error });
             }
         }
     }
-    Tried::More
+    AttemptOutcome::More
 }
 
 /// Starts a connect or checks its progress. `connect` is called only once, because a second call
 /// would restart it on a socket that has been shut down.
-fn attempt_connect(socket: &OwnedFd, address: SocketAddr, begun: &mut bool) -> Tried {
+fn attempt_connect(socket: &OwnedFd, address: SocketAddr, begun: &mut bool) -> AttemptOutcome {
     let begins = !std::mem::replace(begun, true);
     let result = if begins {
         connect(socket, &address)
@@ -313,9 +313,9 @@ fn attempt_connect(socket: &OwnedFd, address: SocketAddr, begun: &mut bool) -> T
         connect_result(socket)
     };
     match result {
-        Ok(()) => Tried::Ended(CompletionKind::Connected(Ok(()))),
-        Err(Errno::INPROGRESS | Errno::INTR) => Tried::Blocked,
-        Err(error) => Tried::Ended(CompletionKind::Connected(Err(error.into()))),
+        Ok(()) => AttemptOutcome::Ended(CompletionKind::Connected(Ok(()))),
+        Err(Errno::INPROGRESS | Errno::INTR) => AttemptOutcome::Blocked,
+        Err(error) => AttemptOutcome::Ended(CompletionKind::Connected(Err(error.into()))),
     }
 }
 
@@ -334,20 +334,25 @@ fn connect_result(socket: &OwnedFd) -> Result<(), Errno> {
     }
 }
 
-fn attempt_recv(socket: &OwnedFd, buf: &mut Vec<u8>) -> Tried {
+fn attempt_recv(socket: &OwnedFd, buf: &mut Vec<u8>) -> AttemptOutcome {
     let result = loop {
         match recv(socket, spare_capacity(buf), RecvFlags::DONTWAIT) {
             Ok((_, count)) => break Ok(count),
-            Err(Errno::AGAIN) => return Tried::Blocked,
+            Err(Errno::AGAIN) => return AttemptOutcome::Blocked,
             Err(Errno::INTR) => {}
             Err(error) => break Err(error.into()),
         }
     };
     let buf = std::mem::take(buf);
-    Tried::Ended(CompletionKind::Received { buf, result })
+    AttemptOutcome::Ended(CompletionKind::Received { buf, result })
 }
 
-fn attempt_send(socket: &OwnedFd, buf: &mut Vec<u8>, from: usize, sent: &mut usize) -> Tried {
+fn attempt_send(
+    socket: &OwnedFd,
+    buf: &mut Vec<u8>,
+    from: usize,
+    sent: &mut usize,
+) -> AttemptOutcome {
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
     let part = part_to_send(buf, from);
     let result = loop {
@@ -358,7 +363,7 @@ fn attempt_send(socket: &OwnedFd, buf: &mut Vec<u8>, from: usize, sent: &mut usi
                     break Ok(*sent);
                 }
             }
-            Err(Errno::AGAIN) => return Tried::Blocked,
+            Err(Errno::AGAIN) => return AttemptOutcome::Blocked,
             Err(Errno::INTR) => {}
             // Report the partial send. The error will recur on the next one.
             Err(_) if *sent > 0 => break Ok(*sent),
@@ -366,15 +371,15 @@ fn attempt_send(socket: &OwnedFd, buf: &mut Vec<u8>, from: usize, sent: &mut usi
         }
     };
     let buf = std::mem::take(buf);
-    Tried::Ended(CompletionKind::Sent { buf, result })
+    AttemptOutcome::Ended(CompletionKind::Sent { buf, result })
 }
 
-fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> Tried {
+fn attempt_send_parts(socket: &OwnedFd, parts: &[Bytes]) -> AttemptOutcome {
     let parts: Vec<_> = parts.iter().map(|part| io::IoSlice::new(part)).collect();
     let flags = SendFlags::NOSIGNAL | SendFlags::DONTWAIT;
     match retry_on_intr(|| sendmsg(socket, &parts, &mut Default::default(), flags)) {
-        Err(Errno::AGAIN) => Tried::Blocked,
-        result => Tried::Ended(CompletionKind::Sent {
+        Err(Errno::AGAIN) => AttemptOutcome::Blocked,
+        result => AttemptOutcome::Ended(CompletionKind::Sent {
             buf: Vec::new(),
             result: result.map_err(Into::into),
         }),
@@ -396,7 +401,7 @@ pub(super) fn cancelled(op: Op) -> CompletionKind {
 }
 
 /// Builds the error completion of an operation whose socket could not be registered.
-fn failed(op: &mut Op, error: io::Error) -> CompletionKind {
+fn error_completion(op: &mut Op, error: io::Error) -> CompletionKind {
     match op {
         Op::Accept { .. } => CompletionKind::AcceptEnded { error: Some(error) },
         Op::Connect { .. } => CompletionKind::Connected(Err(error)),

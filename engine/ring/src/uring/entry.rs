@@ -13,7 +13,7 @@ const SHORT_WRITE_BYTES: usize = 8 * 1024;
 pub(super) struct Entry {
     entry: squeue::Entry,
     /// The length of a send whose success the kernel does not report.
-    silent: Option<i32>,
+    unreported_send_len: Option<i32>,
     is_bounded: bool,
     is_short_write: bool,
     is_loud_send: bool,
@@ -23,9 +23,9 @@ impl Entry {
     #[inline(always)]
     pub(super) fn of(op: &mut Op, registered: &Registered, writes_in_workers: bool) -> Self {
         let written = op.written_buffer().map(|buf| buf.len());
-        let (entry, silent) = match op.silent_entry() {
+        let (entry, unreported_send_len) = match op.silent_entry() {
             Some((entry, len)) => (entry, Some(len)),
-            None => (op.entry(registered.known(op)), None),
+            None => (op.entry(registered.fixed_indexes(op)), None),
         };
         Self {
             entry: entry.flags(if writes_in_workers && written.is_some() {
@@ -33,10 +33,11 @@ impl Entry {
             } else {
                 Flags::empty()
             }),
-            silent,
+            unreported_send_len,
             is_bounded: op.is_disk_io(),
             is_short_write: written.is_some_and(|len| len <= SHORT_WRITE_BYTES),
-            is_loud_send: silent.is_none() && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
+            is_loud_send: unreported_send_len.is_none()
+                && matches!(op, Op::Send { .. } | Op::SendParts { .. }),
         }
     }
 }
@@ -49,9 +50,9 @@ impl Uring {
         self.in_flight += 1;
         self.bounded_in_flight += usize::from(entry.is_bounded);
         self.short_writes += u32::from(entry.is_short_write);
-        self.loud_sends += usize::from(entry.is_loud_send);
-        if let Some(len) = entry.silent {
-            self.silent.push((key, len));
+        self.waking_sends += usize::from(entry.is_loud_send);
+        if let Some(len) = entry.unreported_send_len {
+            self.unreported_sends.push((key, len));
         }
         let entry = entry.entry.user_data(key.to_user_data()).flags(if link {
             Flags::IO_LINK

@@ -17,7 +17,7 @@
 use super::Uring;
 use crate::completion::Completion;
 use crate::op::Op;
-use crate::threads::disk::{Disk, Step};
+use crate::threads::disk::{Disk, DiskOp};
 use std::io;
 
 /// The number of chains that go straight to the pool after a rerouted operation. The kernel can
@@ -27,11 +27,11 @@ const BYPASSING_CHAINS: u32 = 10_000;
 /// A disk thread pool and the operations to submit to it in the next iteration.
 pub(super) struct Offload {
     disk: Disk,
-    pub(super) steps: Vec<Step>,
+    pub(super) steps: Vec<DiskOp>,
     /// Whether the caller wants new disk operations to go to the pool.
     is_on: bool,
     /// The number of chains that still go to the pool regardless of `is_on`.
-    pub(super) bypassing: u32,
+    pub(super) bypass_chains_left: u32,
 }
 
 impl Offload {
@@ -40,17 +40,17 @@ impl Offload {
             disk,
             steps: Vec::new(),
             is_on,
-            bypassing: 0,
+            bypass_chains_left: 0,
         }
     }
 
     /// Decides whether the next disk operation goes to the pool. A chain is never divided.
     #[inline]
-    pub(super) fn takes_next(&mut self, link: bool) -> bool {
-        if self.bypassing == 0 {
+    pub(super) fn should_offload_next(&mut self, link: bool) -> bool {
+        if self.bypass_chains_left == 0 {
             return self.is_on;
         }
-        self.bypassing -= u32::from(!link);
+        self.bypass_chains_left -= u32::from(!link);
         true
     }
 
@@ -74,11 +74,11 @@ impl Uring {
     pub(crate) fn reserve_disk_thread(&mut self) -> io::Result<()> {
         let waker = self.wake.waker();
         match &mut self.offload {
-            Some(offload) => offload.disk.reserve(),
+            Some(offload) => offload.disk.spawn_first_worker(),
             None => self
-                .standby
+                .standby_pool
                 .get_or_insert_with(|| Disk::new(waker))
-                .reserve(),
+                .spawn_first_worker(),
         }
     }
 
@@ -86,7 +86,7 @@ impl Uring {
     pub(crate) fn use_disk_threads(&mut self, is_on: bool) {
         if is_on || self.offload.is_some() {
             let pool = self.pool();
-            pool.is_on = is_on && pool.disk.reserve().is_ok();
+            pool.is_on = is_on && pool.disk.spawn_first_worker().is_ok();
         }
     }
 
@@ -94,8 +94,8 @@ impl Uring {
     pub(super) fn reroute(&mut self, op: Op, user: u64, out: &mut Vec<Completion>) {
         self.rerouted += 1;
         let pool = self.pool();
-        pool.bypassing = BYPASSING_CHAINS;
-        pool.steps.push(Step {
+        pool.bypass_chains_left = BYPASSING_CHAINS;
+        pool.steps.push(DiskOp {
             op,
             user,
             link: false,
@@ -105,7 +105,7 @@ impl Uring {
 
     fn pool(&mut self) -> &mut Offload {
         self.offload.get_or_insert_with(|| {
-            let standby = self.standby.take();
+            let standby = self.standby_pool.take();
             let disk = standby.unwrap_or_else(|| Disk::new(self.wake.waker()));
             Offload::new(disk, false)
         })

@@ -28,7 +28,7 @@ pub(super) struct Registered {
 impl Registered {
     /// Returns the registered indexes of the buffer and file that `op` uses.
     #[inline(always)]
-    pub(super) fn known(&self, op: &Op) -> FixedIndexes {
+    pub(super) fn fixed_indexes(&self, op: &Op) -> FixedIndexes {
         let buffer = op.written_buffer().and_then(AlignedBuf::registration);
         let ours = buffer.filter(|buffer| Some(buffer.ring) == self.ring);
         let is_known = |file| self.file.as_ref().is_some_and(|own| Arc::ptr_eq(own, file));

@@ -423,7 +423,7 @@ fn operations_return_to_the_kernel_between_two_chains() {
     let mut ring = tiny();
     let file = scratch_file();
     error_after(&mut ring, Op::Flush { file: file.clone() }, libc::ECANCELED);
-    ring.offload.as_mut().unwrap().bypassing = 1;
+    ring.offload.as_mut().unwrap().bypass_chains_left = 1;
     for pooled in [2, 0] {
         ring.write(&file, 0, block(7), 1, true);
         ring.fdatasync(&file, 2);

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use std::{hint, io, mem};
 
 /// Number of queue polls between clock reads while spinning. A clock read costs about 20 ns.
-const SPINS_PER_CLOCK: u32 = 16;
+const SPINS_PER_CLOCK_READ: u32 = 16;
 
 /// How long dropping a ring waits for the kernel to give buffers back before it leaks them.
 const DROP_WAIT: Duration = Duration::from_secs(2);
@@ -47,11 +47,11 @@ impl Uring {
             self.enter_if_useful()?;
             self.collect_all(out);
         }
-        if !self.quiet.is_empty() {
-            out.append(&mut self.quiet);
+        if !self.quiet_completions.is_empty() {
+            out.append(&mut self.quiet_completions);
         }
         // Operations submitted from now on belong to the next iteration.
-        self.turns += 1;
+        self.iterations += 1;
         Ok(())
     }
 
@@ -59,7 +59,7 @@ impl Uring {
     fn wait_for_events(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         loop {
             let before = (self.counters.wakes, out.len());
-            let (ended, quiet) = (self.counters.completions, self.quiet.len());
+            let (ended, quiet) = (self.counters.completions, self.quiet_completions.len());
             match wait {
                 Wait::No => self.enter_if_useful()?,
                 Wait::Until { .. } => self.sleep()?,
@@ -67,7 +67,7 @@ impl Uring {
             }
             self.collect_all(out);
             let ended = self.counters.completions - ended;
-            let has_event = ended == 0 || ended > (self.quiet.len() - quiet) as u64;
+            let has_event = ended == 0 || ended > (self.quiet_completions.len() - quiet) as u64;
             let is_over = before != (self.counters.wakes, out.len());
             if has_event || is_over || matches!(wait, Wait::No) {
                 return Ok(());
@@ -94,7 +94,7 @@ impl Uring {
         if let Some(offload) = &mut self.offload {
             offload.turn(out);
         }
-        if !self.no_completions() || !self.silent.is_empty() {
+        if !self.no_completions() || !self.unreported_sends.is_empty() {
             self.collect(out);
         }
     }
@@ -155,7 +155,7 @@ impl Uring {
     /// for lack of space there.
     pub(super) fn fill_submission_queue(&mut self) -> bool {
         while let Some(&key) = self.urgent.front() {
-            if self.submission_room() == 0 {
+            if self.free_submission_slots() == 0 {
                 return true;
             }
             self.urgent.pop_front();
@@ -166,7 +166,7 @@ impl Uring {
             if self.bounded_in_flight + bounded > self.bounded_max {
                 return false;
             }
-            if self.submission_room() < len {
+            if self.free_submission_slots() < len {
                 return true;
             }
             for _ in 0..len {
@@ -190,7 +190,7 @@ impl Uring {
     }
 
     #[inline]
-    pub(super) fn submission_room(&mut self) -> usize {
+    pub(super) fn free_submission_slots(&mut self) -> usize {
         let queue = self.uring.submission();
         queue.capacity() - queue.len()
     }
@@ -198,7 +198,7 @@ impl Uring {
     fn put_in_submission_queue(&mut self, key: Key, link: bool) {
         let slot = self.slots.get_mut(key);
         slot.submitted = true;
-        slot.turn = self.turns;
+        slot.iteration = self.iterations;
         let entry = Entry::of(&mut slot.op, &self.registered, self.writes_in_workers);
         self.submit_entry(key, entry, link);
     }
@@ -228,7 +228,7 @@ impl Uring {
         let result = if wakeable && self.wake.prepare_to_sleep() {
             // Two small writes complete within microseconds of each other, and the fsync needs
             // both. If the disk stalls, a second event or any timer ends this wait.
-            let is_pair = self.short_writes == 2 && self.loud_sends == 0;
+            let is_pair = self.short_writes == 2 && self.waking_sends == 0;
             self.enter(1 + u32::from(is_pair))
         } else {
             self.enter_if_useful()
@@ -252,7 +252,7 @@ impl Uring {
     fn spin(&mut self, for_: Duration) -> bool {
         let start = Instant::now();
         loop {
-            for _ in 0..SPINS_PER_CLOCK {
+            for _ in 0..SPINS_PER_CLOCK_READ {
                 if !self.no_completions() || self.kernel_has_more() {
                     return false;
                 }
@@ -270,7 +270,7 @@ impl Uring {
     /// Calls `io_uring_enter` to submit the queue and wait for `want` completions.
     pub(super) fn enter(&mut self, want: u32) -> io::Result<()> {
         self.counters.enters += 1;
-        (self.short_writes, self.loud_sends) = (0, 0);
+        (self.short_writes, self.waking_sends) = (0, 0);
         self.counters.overflows += u64::from(self.uring.submission().cq_overflow());
         match self.enter_kernel(want) {
             Ok(submitted) => {
@@ -312,24 +312,24 @@ impl Uring {
         while let Some(entry) = self.next_completion() {
             self.counters.completions += 1;
             let key = Key::from_user_data(entry.user_data());
-            if !self.silent.is_empty()
+            if !self.unreported_sends.is_empty()
                 && matches!(self.slots.get_mut(key).op, Op::Send { quiet: true, .. })
             {
-                self.silent.retain(|(silent, _)| *silent != key);
+                self.unreported_sends.retain(|(silent, _)| *silent != key);
             }
             self.complete(key, entry.result(), entry.flags(), out);
         }
         // The kernel has taken all entries and reported all failures, so the others succeeded.
-        if !self.silent.is_empty()
+        if !self.unreported_sends.is_empty()
             && self.unsubmitted() == 0
             && !self.uring.submission().cq_overflow()
         {
-            for index in 0..self.silent.len() {
-                let (key, len) = self.silent[index];
+            for index in 0..self.unreported_sends.len() {
+                let (key, len) = self.unreported_sends[index];
                 self.counters.completions += 1;
                 self.complete(key, len, 0, out);
             }
-            self.silent.clear();
+            self.unreported_sends.clear();
         }
     }
 
@@ -346,7 +346,7 @@ impl Uring {
         out: &mut Vec<Completion>,
     ) {
         let Ok(count) = usize::try_from(result) else {
-            return self.complete_any(key, result, flags, out);
+            return self.complete_slow_path(key, result, flags, out);
         };
         let slot = self.slots.get_mut(key);
         if !slot.submitted
@@ -355,9 +355,14 @@ impl Uring {
                 Op::Recv { .. } | Op::Send { .. } | Op::Write { .. } | Op::Flush { .. }
             )
         {
-            return self.complete_any(key, result, flags, out);
+            return self.complete_slow_path(key, result, flags, out);
         }
-        let Slot { op, user, turn, .. } = self.slots.remove(key);
+        let Slot {
+            op,
+            user,
+            iteration: turn,
+            ..
+        } = self.slots.remove(key);
         self.in_flight -= 1;
         let (result, mut ended) = (Ok(count), out);
         let kind = match op {
@@ -376,8 +381,8 @@ impl Uring {
             } => {
                 // A send from an earlier iteration must wake the loop, because other output may be
                 // waiting for it.
-                if quiet && turn == self.turns && count == buf.len() {
-                    ended = &mut self.quiet;
+                if quiet && turn == self.iterations && count == buf.len() {
+                    ended = &mut self.quiet_completions;
                 }
                 CompletionKind::Sent { buf, result }
             }
@@ -399,7 +404,7 @@ impl Uring {
     /// Handles the completions that are off the commit path, including all errors.
     #[cold]
     #[inline(never)]
-    fn complete_any(&mut self, key: Key, result: i32, flags: u32, out: &mut Vec<Completion>) {
+    fn complete_slow_path(&mut self, key: Key, result: i32, flags: u32, out: &mut Vec<Completion>) {
         let slot = self.slots.get_mut(key);
         let user = slot.user;
         assert!(
@@ -415,7 +420,7 @@ impl Uring {
         if cqueue::more(flags) {
             return;
         }
-        if slot.op.needs_resubmit(result) || slot.op.waits_for_room(result) {
+        if slot.op.needs_resubmit(result) || slot.op.retry_if_buffer_full(result) {
             slot.submitted = false;
             self.in_flight -= 1;
             self.backlog.push_back(Pending { key, link: false });

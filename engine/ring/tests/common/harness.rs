@@ -15,13 +15,13 @@ use std::process::ExitCode;
 use std::thread;
 
 /// A check of a host requirement, which returns the reason if it is not met.
-pub type Need = fn() -> Result<(), String>;
+pub type HostRequirement = fn() -> Result<(), String>;
 
 /// The requirement of tests that run on any host.
-pub const NOTHING: Need = || Ok(());
+pub const NOTHING: HostRequirement = || Ok(());
 
 /// The requirement that this process can use io_uring.
-pub const IO_URING: Need =
+pub const IO_URING: HostRequirement =
     || quorate_ring::probe().map_err(|error| format!("needs io_uring: {}", brief(&error)));
 
 /// Returns an error's message without the trailing advice.
@@ -32,7 +32,12 @@ pub fn brief(error: &impl ToString) -> String {
 }
 
 /// Creates a test that runs only if `need` is met.
-pub fn trial(module: &str, name: &str, need: Need, test: impl FnOnce() + Send + 'static) -> Trial {
+pub fn trial(
+    module: &str,
+    name: &str,
+    need: HostRequirement,
+    test: impl FnOnce() + Send + 'static,
+) -> Trial {
     // Drop the crate name.
     let path = module.split("::").skip(1).chain([name]);
     Trial::ignorable_test(Vec::from_iter(path).join("::"), move || match need() {

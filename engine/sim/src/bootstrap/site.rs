@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 /// The offset added to all wall clocks. Simulated clocks start in 2023, but a restore derives its
 /// offsets and epochs from the clock only from 2026 on.
-const LATER_MS: i64 = 100_000_000_000;
+const WALL_CLOCK_OFFSET_MS: i64 = 100_000_000_000;
 
 /// A simulated node and its state in a bootstrap scenario.
 pub(super) struct Host {
@@ -75,7 +75,7 @@ pub(super) struct Site<'a> {
     /// dropped if the host has restarted since.
     pub(super) queue: Queue<(usize, Option<u64>, Step)>,
     /// The senders of received requests that still await a response, by request token.
-    pub(super) taken: BTreeMap<u64, Requester>,
+    pub(super) pending_senders: BTreeMap<u64, Requester>,
     pub(super) tokens: u64,
     pub(super) batches: Batches,
     /// The end of the committed log of each quorum.
@@ -97,7 +97,7 @@ impl<'a> Site<'a> {
             trace,
             hosts: Vec::new(),
             queue: Queue::new(),
-            taken: BTreeMap::new(),
+            pending_senders: BTreeMap::new(),
             tokens: 0,
             batches: Batches::new(rng.fork()),
             committed: BTreeMap::new(),
@@ -115,7 +115,7 @@ impl<'a> Site<'a> {
         if !self.has_skew {
             clocks.set_wall();
         }
-        clocks.jump_wall(LATER_MS);
+        clocks.jump_wall(WALL_CLOCK_OFFSET_MS);
         self.hosts.push(Host {
             node: Node::new(node_config, disk, clocks),
             quorum,
@@ -238,7 +238,10 @@ impl<'a> Site<'a> {
     fn start(&mut self, host: usize) -> Result<(), Violation> {
         let (seed, own) = (self.rng.next_u64(), &mut self.hosts[host]);
         (own.is_disk_busy, own.wakes_at) = (false, 0);
-        match own.node.start_unread(self.now, &self.scenario, seed) {
+        match own
+            .node
+            .start_without_read_back(self.now, &self.scenario, seed)
+        {
             Ok(()) => self.run_iteration(host, Step::Timer),
             Err(StartError::Crashed) => {
                 self.crash(host);

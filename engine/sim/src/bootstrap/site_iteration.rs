@@ -38,7 +38,7 @@ impl Site<'_> {
         }
         running.member.finish_turn(now);
         while let Some(work) = running.member.next_work(now) {
-            self.carry_out(host, &mut running, work)?;
+            self.execute_work(host, &mut running, work)?;
         }
         running.member.replica.raft().check_invariants();
         let write = running.member.replica.next_history_write(now);
@@ -72,7 +72,7 @@ impl Site<'_> {
             Step::Disk => self.work_on_disk(host, running, now),
             Step::Request(requester, (process, stamp), request) => {
                 self.tokens += 1;
-                self.taken.insert(self.tokens, requester);
+                self.pending_senders.insert(self.tokens, requester);
                 let token = RequestToken(self.tokens);
                 replica.on_stamped_request(now, token, Some(&process), stamp, &request);
             }
@@ -91,7 +91,7 @@ impl Site<'_> {
         }
     }
 
-    fn carry_out(
+    fn execute_work(
         &mut self,
         host: usize,
         running: &mut Running,
@@ -99,7 +99,7 @@ impl Site<'_> {
     ) -> Result<(), Violation> {
         let (raft, background) = (running.member.replica.raft(), &mut running.background);
         match work {
-            Work::Send(to, id, request) => self.ask(host, raft, &to, id, request),
+            Work::Send(to, id, request) => self.send_request(host, raft, &to, id, request),
             Work::Respond(token, response, records) => {
                 return self.respond(host, raft, token, response, records.concat().into());
             }
@@ -119,11 +119,14 @@ impl Site<'_> {
             Work::Committed(end) => return self.on_commit(host, raft, end),
             Work::Became(role, epoch, _, reason) => {
                 let text = format_args!("becomes {role:?} in epoch {epoch}: {reason}");
-                self.trace.say(self.now, host, text);
+                self.trace.print_line(self.now, host, text);
                 let epoch = epoch.0.unsigned_abs().into();
                 (self.trace).note(self.now, host, "is in epoch {a}", epoch, role as u64);
             }
-            Work::Conflict(what, _) => self.trace.say(self.now, host, format_args!("{what}")),
+            Work::Conflict(what, _) => {
+                self.trace
+                    .print_line(self.now, host, format_args!("{what}"))
+            }
             Work::ReadFault(error) => unreachable!("no file is damaged: {error}"),
             Work::Answer(_) | Work::Repair(..) | Work::Check(_) | Work::Forward(_) => {
                 unreachable!("no client asks, and no file is damaged")
@@ -132,7 +135,14 @@ impl Site<'_> {
         Ok(())
     }
 
-    fn ask(&mut self, host: usize, raft: &Raft, to: &Peer, id: RequestId, request: Request) {
+    fn send_request(
+        &mut self,
+        host: usize,
+        raft: &Raft,
+        to: &Peer,
+        id: RequestId,
+        request: Request,
+    ) {
         let own = &self.hosts[host].node;
         let requester = Requester {
             host,
@@ -165,14 +175,14 @@ impl Site<'_> {
         mut response: Response,
         records: Bytes,
     ) -> Result<(), Violation> {
-        let Some(requester) = self.taken.remove(&token.0) else {
+        let Some(requester) = self.pending_senders.remove(&token.0) else {
             return Ok(());
         };
         let (own, other) = (&self.hosts[host], &self.hosts[requester.host]);
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
         if own.quorum != other.quorum && (is_granted || !records.is_empty()) {
             let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
-            self.trace.say(self.now, host, text);
+            self.trace.print_line(self.now, host, text);
             let (node, other) = (own.node.id, other.node.id);
             return Err(Violation::QuorumsMixed { node, other });
         }

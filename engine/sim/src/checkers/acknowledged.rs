@@ -22,7 +22,7 @@ pub struct Acknowledged {
     /// The id and outcome of each batch, by content hash.
     ops: SameMap<u64, (OpId, Outcome)>,
     /// The producer of each idempotent batch, by content hash.
-    in_order: SameMap<u64, usize>,
+    idempotent_producers: SameMap<u64, usize>,
 }
 
 impl Acknowledged {
@@ -39,13 +39,13 @@ impl Acknowledged {
     /// acknowledged.
     pub fn on_sent_in_order(&mut self, op: OpId, content: u64, producer: usize) {
         self.on_sent(op, content);
-        self.in_order.insert(content, producer);
+        self.idempotent_producers.insert(content, producer);
     }
 
     /// Records that a batch was rejected. Has no effect for idempotent producers, because they
     /// retry.
     pub fn on_refused(&mut self, op: OpId, content: u64) {
-        if !self.in_order.contains_key(&content) {
+        if !self.idempotent_producers.contains_key(&content) {
             self.ops.insert(content, (op, Outcome::Refused));
         }
     }
@@ -95,7 +95,7 @@ impl Acknowledged {
                     });
                 }
                 Some((op, _)) if is_first => {
-                    if let Some(producer) = self.in_order.get(&batch.content)
+                    if let Some(producer) = self.idempotent_producers.get(&batch.content)
                         && newest
                             .insert(producer, *op)
                             .is_some_and(|before| before > *op)

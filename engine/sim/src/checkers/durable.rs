@@ -25,7 +25,7 @@ pub struct DurableLog {
     /// The offset below which the log has been read back from disk since it was written.
     read_to: Offset,
     /// Copies of the log from before each truncation that has not yet completed on disk.
-    before_cuts: Vec<LogCopy>,
+    before_truncations: Vec<LogCopy>,
 }
 
 impl DurableLog {
@@ -81,7 +81,7 @@ impl DurableLog {
     /// Records the start of a truncation, after which nothing beyond `end` has to survive a crash.
     /// Returns the removed batches.
     pub fn on_cut(&mut self, end: Offset) -> Vec<Entry> {
-        self.before_cuts.push(self.appended.clone());
+        self.before_truncations.push(self.appended.clone());
         self.read_to = self.read_to.min(end);
         self.flushed.cut(end);
         self.pending.retain(|(batch, _)| batch.end <= end);
@@ -92,7 +92,7 @@ impl DurableLog {
     /// Until that completes, only the common prefix of both logs must survive a crash.
     pub fn on_replace(&mut self, log: LogCopy) {
         let shared = self.flushed.parts_from(&log);
-        self.before_cuts.push(self.appended.clone());
+        self.before_truncations.push(self.appended.clone());
         self.read_to = self.read_to.min(shared);
         self.flushed.cut(shared);
         self.pending.clear();
@@ -102,7 +102,7 @@ impl DurableLog {
 
     /// Records that a snapshot has durably replaced the log.
     pub fn on_replaced(&mut self) {
-        self.before_cuts.clear();
+        self.before_truncations.clear();
         let end = self.pending.front().map(|(batch, _)| batch.base);
         self.flushed = match end {
             Some(end) => self.appended.up_to(end),
@@ -112,7 +112,7 @@ impl DurableLog {
 
     /// Records that the latest truncation has completed on disk.
     pub fn on_cut_done(&mut self) {
-        self.before_cuts.clear();
+        self.before_truncations.clear();
     }
 
     /// Records that the written bytes `data` were flushed, and marks the pending batches among them
@@ -168,7 +168,7 @@ impl DurableLog {
     pub fn on_recovered(&mut self, recovered: LogCopy) -> Result<(), Violation> {
         let was_there = recovered.is_prefix_of(&self.appended)
             || self
-                .before_cuts
+                .before_truncations
                 .iter()
                 .any(|log| recovered.is_prefix_of(log));
         if !was_there || !self.flushed.is_prefix_of(&recovered) {
@@ -179,7 +179,7 @@ impl DurableLog {
                 at: recovered.parts_from(&self.appended),
             });
         }
-        self.before_cuts.clear();
+        self.before_truncations.clear();
         self.pending.clear();
         self.read_to = recovered.end();
         self.appended = recovered.clone();

@@ -16,7 +16,7 @@ pub struct History {
     /// The time at which each batch was first sent, by content hash.
     sent: SameMap<u64, Nanos>,
     /// The time at which a client first saw each committed batch, by base offset.
-    known: SameMap<Offset, Nanos>,
+    first_seen_at: SameMap<Offset, Nanos>,
 }
 
 impl History {
@@ -28,7 +28,7 @@ impl History {
     /// Records that a client has seen the committed batch at `base`, through an acknowledgement or
     /// a read.
     pub fn on_known(&mut self, now: Nanos, base: Offset) {
-        self.known.entry(base).or_insert(now);
+        self.first_seen_at.entry(base).or_insert(now);
     }
 
     /// Checks the recorded history against the final committed log.
@@ -41,7 +41,11 @@ impl History {
             if let Some(&sent) = self.sent.get(&batch.content) {
                 newest = newest.max((sent, batch.base));
             }
-            if self.known.get(&batch.base).is_some_and(|at| *at < newest.0) {
+            if self
+                .first_seen_at
+                .get(&batch.base)
+                .is_some_and(|at| *at < newest.0)
+            {
                 return Err(Violation::NotLinearizable {
                     known: batch.base,
                     before: newest.1,

@@ -24,10 +24,10 @@ pub struct Kept {
     batches: SameMap<u64, Batch>,
     policy: CleanupPolicy,
     /// The end offset of the committed batches processed so far.
-    followed: Offset,
+    processed_end: Offset,
     /// Records before this offset may be removed by age or size.
     removable: Offset,
-    /// The size of the batches between the offsets `removable` and `followed`.
+    /// The size of the batches between the offsets `removable` and `processed_end`.
     bytes: u64,
     /// Records before this offset may be compacted.
     compactable: Offset,
@@ -73,10 +73,10 @@ impl Kept {
     /// node's log, whose uncommitted batches also count towards the size limit.
     pub fn follow(&mut self, committed: &LogCopy, appended: &LogCopy, now_ms: i64) {
         self.expire(committed, appended, now_ms);
-        for entry in committed.from(self.followed) {
+        for entry in committed.from(self.processed_end) {
             let batch = self.batches[&entry.content];
             self.bytes += batch.bytes;
-            self.followed = entry.end;
+            self.processed_end = entry.end;
             self.policy = batch.policy.unwrap_or(self.policy);
             if self.policy.cleanup == Cleanup::Compact {
                 self.compactable = entry.end;
@@ -89,14 +89,14 @@ impl Kept {
         if self.policy.cleanup != Cleanup::Delete {
             return;
         }
-        let later = appended.from(self.followed).iter();
+        let later = appended.from(self.processed_end).iter();
         let later = later.filter_map(|entry| self.batches.get(&entry.content));
         let later: u64 = later.map(|batch| batch.bytes).sum();
         let bytes_max = u64::try_from(self.policy.retention_bytes).unwrap_or(u64::MAX);
         let age_max = Some(self.policy.retention_ms).filter(|ms| *ms >= 0);
         for entry in committed.from(self.removable) {
             let batch = self.batches[&entry.content];
-            if entry.end > self.followed {
+            if entry.end > self.processed_end {
                 return;
             }
             let is_surplus = self.bytes + later - batch.bytes >= bytes_max;

@@ -9,19 +9,19 @@ use quorate_raft::{NodeId, Offset};
 /// Tracks the highest offset that any client has seen committed.
 #[derive(Debug, Default)]
 pub struct Reads {
-    known: Offset,
+    observed_commit_end: Offset,
 }
 
 impl Reads {
     /// Returns the highest end offset that any client has seen committed.
     #[must_use]
     pub fn known(&self) -> Offset {
-        self.known
+        self.observed_commit_end
     }
 
     /// Records that a client has seen the log committed up to `end`.
     pub fn on_known(&mut self, end: Offset) {
-        self.known = self.known.max(end);
+        self.observed_commit_end = self.observed_commit_end.max(end);
     }
 
     /// Checks that `end`, which `node` reported, is a valid latest offset. `known` is the highest

@@ -23,7 +23,7 @@ pub struct States {
     /// The producer id, epoch and sequence numbers of each idempotent batch, by content hash.
     numbers: SameMap<u64, ProducerBatch>,
     /// The committed idempotent batches, with their end offsets.
-    numbered: Vec<(Offset, ProducerBatch)>,
+    idempotent_batches: Vec<(Offset, ProducerBatch)>,
     /// The committed records, indexed by offset. Control records are `None`.
     committed: Vec<Option<Record>>,
     /// The offset of the next record with the same key, for each committed record.
@@ -31,7 +31,7 @@ pub struct States {
     /// The offsets of each key's committed records.
     by_key: BTreeMap<Vec<u8>, Vec<Offset>>,
     /// The end offset of each snapshot and its true creation time in ms.
-    made: Vec<(Offset, i64)>,
+    snapshot_times: Vec<(Offset, i64)>,
     /// The hash of each snapshot file, by node and snapshot id.
     files: BTreeMap<(NodeId, Offset, Epoch), u64>,
     /// The consumer group offsets that any node has appended, by the content hash of their batch.
@@ -96,7 +96,7 @@ impl States {
         for entry in log.from(known) {
             let sent = self.sent.get(&entry.content).filter(|_| !entry.is_control);
             if let Some(numbers) = self.numbers.get(&entry.content) {
-                self.numbered.push((entry.end, *numbers));
+                self.idempotent_batches.push((entry.end, *numbers));
             }
             for (index, offset) in (entry.base.0..entry.end.0).enumerate() {
                 let record = sent.map(|records| records[index].clone());
@@ -173,7 +173,7 @@ impl States {
         now_ms: i64,
         bytes: &[u8],
     ) -> Result<(), Violation> {
-        self.made.push((id.offset, now_ms));
+        self.snapshot_times.push((id.offset, now_ms));
         match self.files.insert((node, id.offset, id.epoch), sum(bytes)) {
             Some(before) if before != sum(bytes) => Err(Violation::SnapshotChanged {
                 node,
@@ -206,7 +206,7 @@ impl States {
         let may_lack = |(offset, value): &(Offset, Option<u64>)| {
             let has_expired =
                 |(end, at): &(Offset, i64)| end > offset && at + tombstones_ms <= now_ms;
-            value.is_none() && self.made.iter().any(has_expired)
+            value.is_none() && self.snapshot_times.iter().any(has_expired)
         };
         let differs = |(key, record): &(&Vec<u8>, &(Offset, Option<u64>))| match found.get(*key) {
             Some(found) => found != *record,
@@ -236,7 +236,7 @@ impl States {
         producers: &DerivedState,
     ) -> Result<(), Violation> {
         let mut producers = producers.clone();
-        let before = self.numbered.iter().filter(|(at, _)| *at <= end);
+        let before = self.idempotent_batches.iter().filter(|(at, _)| *at <= end);
         let latest: BTreeMap<i64, (Offset, ProducerBatch)> = before
             .map(|(at, numbers)| (numbers.producer_id, (*at, *numbers)))
             .collect();

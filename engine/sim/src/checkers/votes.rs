@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 /// Tracks the votes that nodes have persisted and sent.
 #[derive(Debug, Default)]
 pub struct Votes {
-    given: BTreeMap<(NodeId, Epoch), NodeId>,
+    cast_votes: BTreeMap<(NodeId, Epoch), NodeId>,
     durable: BTreeMap<NodeId, ElectionState>,
     /// The first epoch in which votes are still checked, for each voter whose disk was replaced.
-    over: BTreeMap<NodeId, Epoch>,
+    first_checked_epoch: BTreeMap<NodeId, Epoch>,
     /// The last epoch in which each voter may have voted before it lost its disk.
     lost_until: BTreeMap<NodeId, Epoch>,
     /// The highest epoch that any node has persisted or campaigned in.
-    newest: Epoch,
+    highest_epoch: Epoch,
 }
 
 impl Votes {
@@ -28,8 +28,8 @@ impl Votes {
     /// Fails if the epoch decreased, if no candidate started it, or if the node voted twice in it.
     pub fn on_persisted(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
         let before = self.durable.get(&node).copied().unwrap_or_default();
-        if election.epoch > self.newest {
-            self.newest = election.epoch;
+        if election.epoch > self.highest_epoch {
+            self.highest_epoch = election.epoch;
             let stands = election.leader_id == Some(node)
                 || election.voted.is_some_and(|voted| voted.id == node);
             // A former leader never resumes its epoch, so it moves on to the next one. With a slow
@@ -52,7 +52,7 @@ impl Votes {
     /// process also counts as a candidate, because the voters cannot distinguish it from a new
     /// voter.
     pub fn on_candidate(&mut self, epoch: Epoch) {
-        self.newest = self.newest.max(epoch);
+        self.highest_epoch = self.highest_epoch.max(epoch);
     }
 
     /// Records the election state found on the disk of `node`. Intermediate states may have been
@@ -144,9 +144,9 @@ impl Votes {
         let epochs: Vec<Epoch> = epochs.collect();
         let reached = epochs.iter().copied().max().unwrap_or_default();
         // A candidacy that no other voter has persisted is lost with the disk.
-        (self.given).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
+        (self.cast_votes).retain(|(voter, epoch), _| *voter != node || *epoch <= reached);
         self.lost_until.insert(node, reached);
-        self.over
+        self.first_checked_epoch
             .insert(node, epochs.into_iter().min().unwrap_or_default());
     }
 
@@ -155,14 +155,18 @@ impl Votes {
     /// The node cannot know that it has voted before, so candidates must reject its votes. The
     /// check for one leader per epoch covers that.
     pub fn on_directory_reused(&mut self, node: NodeId) {
-        self.given.retain(|(voter, _), _| *voter != node);
+        self.cast_votes.retain(|(voter, _), _| *voter != node);
     }
 
     fn give(&mut self, voter: NodeId, epoch: Epoch, to: NodeId) -> Result<(), Violation> {
-        if self.over.get(&voter).is_some_and(|over| epoch < *over) {
+        if self
+            .first_checked_epoch
+            .get(&voter)
+            .is_some_and(|over| epoch < *over)
+        {
             return Ok(());
         }
-        match self.given.insert((voter, epoch), to) {
+        match self.cast_votes.insert((voter, epoch), to) {
             Some(first) if first != to => Err(Violation::VotedTwice {
                 voter,
                 epoch,

@@ -71,7 +71,7 @@ impl World {
         let removed_at = self.permissions.removed_at[client];
         self.last_request_id += 1;
         let (request, version) = if self.rng.chance(700) {
-            let produced = self.batches.next(self.nobody(), self.wall_ms());
+            let produced = self.batches.next(self.placeholder_client(), self.wall_ms());
             self.on_sent(&produced);
             let forbidden = removed_at.map(|_| produced.content);
             self.permissions.forbidden[client].extend(forbidden);
@@ -79,7 +79,7 @@ impl World {
         } else {
             let late = removed_at.filter(|at| self.now > at + CAUGHT_UP_WITHIN_MS * MS);
             let late = late.map(|at| (self.last_request_id, AclRequest::LateRead(client, at)));
-            self.permissions.asked.extend(late);
+            self.permissions.pending_requests.extend(late);
             let from = running.member.replica.earliest_offset();
             (fetch_request(from, 4096), FETCH_VERSION)
         };
@@ -125,7 +125,7 @@ impl World {
         let permissions = &mut self.permissions;
         if !permissions.is_switched {
             permissions
-                .asked
+                .pending_requests
                 .insert(self.last_request_id, AclRequest::Switch);
             let update = FeatureUpdate {
                 feature: format!("{ACCESS_FEATURE}@{}", guard.switch_checksum()),
@@ -157,7 +157,9 @@ impl World {
             return Some(request.into());
         }
         let removal = AclRequest::Removal(client, permissions.grants[client]);
-        permissions.asked.insert(self.last_request_id, removal);
+        permissions
+            .pending_requests
+            .insert(self.last_request_id, removal);
         const ANY: i8 = 1;
         let filter = DeleteAclsFilter {
             resource_type_filter: ANY,
@@ -181,7 +183,7 @@ impl World {
         response: Option<&ApiResponse>,
     ) -> Result<(), Violation> {
         let permissions = &mut self.permissions;
-        match (permissions.asked.remove(&number), response) {
+        match (permissions.pending_requests.remove(&number), response) {
             (Some(AclRequest::Switch), Some(ApiResponse::UpdateFeatures(response))) => {
                 permissions.is_switched |= response.error_code.is_none();
             }

@@ -30,5 +30,5 @@ pub(crate) struct Permissions {
     /// The end time of the run's long network partition, if one has begun. One client's permission
     /// stays revoked until then.
     pub(crate) long_partition_ends: Option<Nanos>,
-    pub(crate) asked: BTreeMap<u64, AclRequest>,
+    pub(crate) pending_requests: BTreeMap<u64, AclRequest>,
 }

@@ -7,7 +7,7 @@
 
 use crate::checkers::Violation;
 use crate::clients::program::{AgentInput, Embedded, Open, Program};
-use crate::faults::addresses::Reach;
+use crate::faults::addresses::ConnectOutcome;
 use crate::faults::plan::Phase;
 use crate::world::disk::disarm;
 use crate::world::network::Delivery;
@@ -55,7 +55,7 @@ impl World {
     }
 
     /// Creates the state machine and the agent for a node that has just started.
-    pub(crate) fn embed(&mut self, node: usize) {
+    pub(crate) fn start_state_machine(&mut self, node: usize) {
         if self.program.is_some() {
             self.choose_program(node);
         }
@@ -210,10 +210,10 @@ impl World {
             subject,
             proposals,
             batches,
-            followed,
+            reference_offset,
             ..
         } = self.program.as_mut().expect("the run has a state machine");
-        for entry in self.checkers.committed.log().from(*followed) {
+        for entry in self.checkers.committed.log().from(*reference_offset) {
             let batch = &batches[&(entry.epoch, entry.base)];
             let header = BatchHeader::parse(batch).expect("it was appended");
             if !entry.is_control {
@@ -223,7 +223,7 @@ impl World {
                     .map_err(Violation::State)?;
             }
             subject.follow(&header, batch).map_err(Violation::State)?;
-            *followed = entry.end;
+            *reference_offset = entry.end;
         }
         Ok(())
     }
@@ -342,7 +342,7 @@ impl World {
             self.nodes[node].incarnation,
             forward.id,
         );
-        let is_there = self.reach(to, &forward.leader.endpoint) == Reach::Node
+        let is_there = self.connect_outcome(to, &forward.leader.endpoint) == ConnectOutcome::Node
             && self.nodes[to].running.is_some()
             && self.nodes[to].refuses_until <= self.now;
         match self.network.transmit(self.now, node, to) {
@@ -418,7 +418,7 @@ impl World {
         };
         let end = self.checkers.committed.log().end().0.cast_unsigned();
         let mut all = self
-            .own_nodes()
+            .legitimate_nodes()
             .iter()
             .flat_map(|node| &node.running)
             .flat_map(|running| &running.embedded);

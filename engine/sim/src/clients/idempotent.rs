@@ -19,7 +19,7 @@ const REQUEST_TIMEOUT: Nanos = 300 * MS;
 /// The probability, per mille, that batches sent together are reordered.
 const SHUFFLED_PER_MILLE: u64 = 50;
 /// The minimum and maximum backoff before rejected batches are resent.
-const RETRY: (Nanos, Nanos) = (2 * MS, 100 * MS);
+const RETRY_BACKOFF: (Nanos, Nanos) = (2 * MS, 100 * MS);
 
 impl World {
     pub(crate) fn begin_idempotent(&mut self) {
@@ -32,9 +32,9 @@ impl World {
                 producer_epoch: 0,
                 next_sequence: 0,
                 in_flight: VecDeque::new(),
-                asked_at: 0,
-                is_waking: true,
-                pace: Pace::new(self.pace_of_all(), wakes_at),
+                sent_at: 0,
+                is_send_scheduled: true,
+                pace: Pace::new(self.mean_batch_interval(), wakes_at),
                 is_done: false,
             });
             let client = self.clients.len() + index;
@@ -43,7 +43,7 @@ impl World {
     }
 
     fn wake_idempotent(&mut self, index: usize, after: Nanos) {
-        if !std::mem::replace(&mut self.idempotent[index].is_waking, true) {
+        if !std::mem::replace(&mut self.idempotent[index].is_send_scheduled, true) {
             let client = self.clients.len() + index;
             self.queue.push(self.now + after, Event::Client(client));
         }
@@ -52,15 +52,15 @@ impl World {
     pub(crate) fn sweep_idempotent(&mut self) {
         for index in 0..self.idempotent.len() {
             let producer = &self.idempotent[index];
-            if !producer.is_idle() && self.now >= producer.asked_at + REQUEST_TIMEOUT {
+            if !producer.is_idle() && self.now >= producer.sent_at + REQUEST_TIMEOUT {
                 self.wake_idempotent(index, 0);
             }
         }
     }
 
     pub(crate) fn on_idempotent_timer(&mut self, index: usize) {
-        self.idempotent[index].is_waking = false;
-        self.idempotent[index].asked_at = self.now;
+        self.idempotent[index].is_send_scheduled = false;
+        self.idempotent[index].sent_at = self.now;
         let begins_anew = self.rng.chance(20);
         let fresh = self.rng.index(BATCHES_KEPT) + 1;
         let producer = &mut self.idempotent[index];
@@ -132,7 +132,7 @@ impl World {
                 self.idempotent[index].target = self.next_target(leader)
             }
         }
-        let pause = self.rng.between(RETRY.0, RETRY.1);
+        let pause = self.rng.between(RETRY_BACKOFF.0, RETRY_BACKOFF.1);
         self.wake_idempotent(index, pause);
     }
 }

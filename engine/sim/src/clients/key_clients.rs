@@ -14,7 +14,7 @@ pub(crate) struct KeyWrite {
     pub(crate) produced: Produced,
     pub(crate) expected: KeyAt,
     /// The end of the committed log when the write was first sent.
-    pub(crate) since: Offset,
+    pub(crate) committed_at_send: Offset,
 }
 
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub(crate) struct KeyClients {
     pub(crate) writers: [KeyWriter; WRITERS],
     /// The key state most recently seen by any client. All writers use it as their condition, so
     /// they conflict.
-    pub(crate) seen: Option<KeyAt>,
+    pub(crate) last_seen_state: Option<KeyAt>,
     /// The pending requests by request number, excluding those whose responses will be dropped.
     pub(crate) requests: BTreeMap<u64, KeyRequest>,
 }

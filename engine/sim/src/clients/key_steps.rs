@@ -38,7 +38,7 @@ impl World {
             && running.changes.is_empty()
             && !self.are_clients_done();
         if is_due && may_ask && self.rng.chance(if deletes { 8 } else { 200 }) {
-            self.ask(Change::Conditions { compacts: deletes });
+            self.request_change(Change::Conditions { compacts: deletes });
         }
     }
 
@@ -51,25 +51,28 @@ impl World {
         if self.are_clients_done() || running.member.replica.key_report().is_none() {
             return;
         }
-        let (request, version, awaited): (ApiRequest, _, _) =
-            match self.key_clients.seen.filter(|_| self.rng.chance(600)) {
-                Some(seen) => {
-                    let (batch, awaited) = self.next_key_write(seen);
-                    (produce_request(batch), PRODUCE_VERSION, awaited)
-                }
-                None => {
-                    let key = self.batches.some_key();
-                    let request = GetKeyRequest {
-                        topic: TOPIC.to_owned(),
-                        key: Some(key.to_vec().into()),
-                    };
-                    (
-                        request.into(),
-                        0,
-                        Some(KeyRequest::Get(key, self.checkers.committed.log().end())),
-                    )
-                }
-            };
+        let (request, version, awaited): (ApiRequest, _, _) = match self
+            .key_clients
+            .last_seen_state
+            .filter(|_| self.rng.chance(600))
+        {
+            Some(seen) => {
+                let (batch, awaited) = self.next_key_write(seen);
+                (produce_request(batch), PRODUCE_VERSION, awaited)
+            }
+            None => {
+                let key = self.batches.some_key();
+                let request = GetKeyRequest {
+                    topic: TOPIC.to_owned(),
+                    key: Some(key.to_vec().into()),
+                };
+                (
+                    request.into(),
+                    0,
+                    Some(KeyRequest::Get(key, self.checkers.committed.log().end())),
+                )
+            }
+        };
         self.last_request_id += 1;
         self.key_clients
             .requests
@@ -92,7 +95,7 @@ impl World {
             let producer = (FIRST_PRODUCER_ID + number as i64, writer.epoch);
             let is_checked = self.scenario.mutant != Some(Mutant::ConditionsIgnored);
             let produced = self.batches.next_conditional(
-                self.nobody(),
+                self.placeholder_client(),
                 self.wall_ms(),
                 producer,
                 expected,
@@ -100,11 +103,11 @@ impl World {
             );
             self.on_sent(&produced);
             self.checkers.keys.on_sent(produced.content, expected);
-            let since = self.checkers.committed.log().end();
+            let committed_at_send = self.checkers.committed.log().end();
             self.key_clients.writers[number].open = Some(KeyWrite {
                 produced,
                 expected,
-                since,
+                committed_at_send,
             });
         }
         let writer = &self.key_clients.writers[number];
@@ -178,7 +181,7 @@ impl World {
         let Some(KeyWrite {
             produced,
             expected,
-            since,
+            committed_at_send,
         }) = self.key_clients.writers[number].open.clone()
         else {
             return Ok(());
@@ -204,7 +207,11 @@ impl World {
             (ErrorCode::OFFSET_OUT_OF_RANGE, Some(failed)) if failed.actual != expected.1 => {
                 self.stats.conditions_failed += 1;
                 acknowledged.on_refused(produced.op, produced.content);
-                self.see_key((expected.0, failed.actual), since, committed.end())?;
+                self.see_key(
+                    (expected.0, failed.actual),
+                    committed_at_send,
+                    committed.end(),
+                )?;
             }
             // Conditional writes were disabled. An earlier attempt may be in the log.
             (ErrorCode::POLICY_VIOLATION, _) => {}
@@ -228,12 +235,12 @@ impl World {
     }
 
     fn see_key(&mut self, state: KeyAt, from: Offset, to: Offset) -> Result<(), Violation> {
-        self.key_clients.seen = Some(state);
+        self.key_clients.last_seen_state = Some(state);
         Keys::check(
             state,
             from..=to,
             &self.checkers.states,
-            self.checkers.kept.removable(),
+            self.checkers.retention_checker.removable(),
         )
     }
 }

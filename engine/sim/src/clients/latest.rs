@@ -35,7 +35,7 @@ impl World {
             if self.rng.chance(per_mille) {
                 self.last_request_id += 1;
                 let (request_id, known) = (self.last_request_id, self.checkers.reads.known());
-                running.latest.insert(request_id, known);
+                running.pending_list_offsets.insert(request_id, known);
                 self.deliver(node, Input::Latest(request_id));
             }
         }
@@ -69,7 +69,7 @@ impl World {
         request_id: u64,
         response: &ListOffsetsResponse,
     ) -> Result<(), Violation> {
-        let known = running.latest.remove(&request_id);
+        let known = running.pending_list_offsets.remove(&request_id);
         let known = known.expect("a request has one response");
         let (listed, id) = (&response.topics[0].partitions[0], id_of(node));
         match listed.error_code {

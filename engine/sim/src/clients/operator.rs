@@ -12,7 +12,7 @@ use quorate_wire::ApiResponse;
 impl World {
     /// Sends a change to the leader, if there is one, and abandons earlier requests of the same
     /// kind.
-    pub(crate) fn ask(&mut self, change: Change) {
+    pub(crate) fn request_change(&mut self, change: Change) {
         let Some(leader) = self.leader() else {
             return;
         };
@@ -26,7 +26,7 @@ impl World {
             earlier.filter(|(_, other)| other.changes_voters() == change.changes_voters());
         let earlier: Vec<u64> = earlier.map(|(number, _)| *number).collect();
         self.trace
-            .say(self.now, leader, format_args!("is asked: {change:?}"));
+            .print_line(self.now, leader, format_args!("is asked: {change:?}"));
         self.last_request_id += 1;
         running.changes.insert(self.last_request_id, change);
         for number in earlier {
@@ -37,7 +37,7 @@ impl World {
     }
 
     /// Delivers an operator's request to a node's client service.
-    pub(crate) fn take_change(&mut self, node: usize, running: &mut Running, number: u64) {
+    pub(crate) fn deliver_change(&mut self, node: usize, running: &mut Running, number: u64) {
         let (api, request) = running.changes[&number].request();
         let now = self.nodes[node].clocks(self.now);
         let origin = origin(number, api, 0, now);
@@ -58,7 +58,7 @@ impl World {
         let refusal = refusal_in(response);
         let outcome = refusal.unwrap_or("done");
         self.trace
-            .say(self.now, node, format_args!("{change:?}: {outcome}"));
+            .print_line(self.now, node, format_args!("{change:?}: {outcome}"));
         *match (refusal, change) {
             (Some(_), _) => &mut self.stats.refused_changes,
             (None, Change::Policy(_) | Change::Conditions { .. }) => &mut self.stats.policy_changes,

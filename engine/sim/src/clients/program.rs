@@ -20,7 +20,7 @@ pub(crate) struct Program {
     /// Every batch that any node has appended, by epoch and base offset.
     pub(crate) batches: BTreeMap<(Epoch, Offset), Bytes>,
     /// The offset up to which the reference state machine has applied the committed log.
-    pub(crate) followed: Offset,
+    pub(crate) reference_offset: Offset,
     /// The arrival time of the latest request for each `(sender, receiver)` pair, used to keep
     /// requests in order.
     pub(crate) arrivals: BTreeMap<(usize, usize), Nanos>,
@@ -34,7 +34,7 @@ impl Program {
             proposals: Proposals::default(),
             open: Vec::new(),
             batches: BTreeMap::new(),
-            followed: Offset(0),
+            reference_offset: Offset(0),
             arrivals: BTreeMap::new(),
         }
     }

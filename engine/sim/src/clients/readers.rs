@@ -27,7 +27,7 @@ impl World {
                 target,
                 position: Offset(0),
                 request_id: 0,
-                asked_at: None,
+                sent_at: None,
             });
             self.queue.push(at, Event::Reader(reader));
         }
@@ -38,10 +38,10 @@ impl World {
             let Reader {
                 target,
                 request_id,
-                asked_at,
+                sent_at,
                 ..
             } = self.readers[reader];
-            if asked_at.is_some_and(|at| self.now >= at + REQUEST_TIMEOUT) {
+            if sent_at.is_some_and(|at| self.now >= at + REQUEST_TIMEOUT) {
                 let (lane, number) = (CONSUMERS, request_id);
                 self.deliver(target, Input::HangUp { lane, number });
                 self.notify_reader(reader, request_id, FetchOutcome::NotLeader(None));
@@ -51,12 +51,12 @@ impl World {
 
     pub(crate) fn on_reader_timer(&mut self, reader: usize) {
         if reader != SLOW_READER && self.rng.chance(3) {
-            self.jump(reader);
+            self.seek_randomly(reader);
         }
         self.last_request_id += 1;
         let request_id = self.last_request_id;
         self.readers[reader].request_id = request_id;
-        self.readers[reader].asked_at = Some(self.now);
+        self.readers[reader].sent_at = Some(self.now);
         let Reader {
             target, position, ..
         } = self.readers[reader];
@@ -69,7 +69,7 @@ impl World {
     }
 
     /// Moves a reader to a random committed offset.
-    fn jump(&mut self, reader: usize) {
+    fn seek_randomly(&mut self, reader: usize) {
         let end = self.checkers.committed.log().end().0.unsigned_abs();
         let offset = i64::try_from(self.rng.below(end)).unwrap_or(0);
         self.readers[reader].position = Offset(offset);
@@ -77,7 +77,7 @@ impl World {
 
     /// Returns whether a reader is still waiting for the response to request number `request_id`.
     pub(crate) fn is_waiting(&self, reader: usize, request_id: u64) -> bool {
-        self.readers[reader].request_id == request_id && self.readers[reader].asked_at.is_some()
+        self.readers[reader].request_id == request_id && self.readers[reader].sent_at.is_some()
     }
 
     /// Handles an out-of-range response to a read at `from`. Checks that retention allows the log
@@ -90,7 +90,9 @@ impl World {
         start: Offset,
     ) -> Result<(), Violation> {
         let kept = self.checkers.committed.log();
-        let mut kept = kept.from(self.checkers.kept.removable()).iter();
+        let mut kept = kept
+            .from(self.checkers.retention_checker.removable())
+            .iter();
         let first_kept = kept.find(|entry| !entry.is_control);
         if from >= start || first_kept.is_some_and(|entry| entry.base < start) {
             let node = id_of(node);
@@ -109,7 +111,7 @@ impl World {
         if !self.is_waiting(reader, request_id) {
             return;
         }
-        self.readers[reader].asked_at = None;
+        self.readers[reader].sent_at = None;
         let mut pause = self.rng.between(READ_PAUSE.0, READ_PAUSE.1);
         match outcome {
             FetchOutcome::Records(end, other) => {
@@ -126,7 +128,7 @@ impl World {
 
     /// Delivers fetched records to a reader, after checking that they are committed and continue
     /// from the requested offset.
-    pub(crate) fn show(
+    pub(crate) fn deliver_records(
         &mut self,
         node: usize,
         (reader, request_id): (usize, u64),
@@ -145,7 +147,7 @@ impl World {
             if entry.end > end
                 && (entry.base > end || whole != Some(*entry))
                 && let Ok((header, range)) = found
-                && self.checkers.kept.is_compacted()
+                && self.checkers.retention_checker.is_compacted()
             {
                 // The batch comes from a snapshot, or is the first one after a snapshot.
                 let states = &self.checkers.states;
@@ -156,13 +158,13 @@ impl World {
                     }
                     false => states.check_shown(id, end, &header, &records[range])?,
                 };
-                self.on_known(entry.base, entry.end);
+                self.on_commit_observed(entry.base, entry.end);
                 continue;
             }
             // Retention may have removed control records right after the reader's offset.
             let skipped = self.checkers.committed.log().from(end).iter();
             let mut skipped = skipped.take_while(|skipped| skipped.base < entry.base);
-            let has_expired = entry.base <= self.checkers.kept.removable();
+            let has_expired = entry.base <= self.checkers.retention_checker.removable();
             let is_next = entry.base <= end || has_expired && skipped.all(|one| one.is_control);
             let continues = is_next && entry.end > end;
             if !continues {
@@ -173,7 +175,7 @@ impl World {
                 });
             }
             self.checkers.committed.on_shown(id, *entry)?;
-            self.on_known(entry.base, entry.end);
+            self.on_commit_observed(entry.base, entry.end);
             end = entry.end;
         }
         self.stats.shown += entries.len() as u64;

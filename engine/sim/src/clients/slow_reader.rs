@@ -18,24 +18,28 @@ impl World {
     /// Clears the slow reader's map and starts a new pass at offset `start`.
     pub(crate) fn begin_pass(&mut self, start: Offset) {
         self.readers[SLOW_READER].position = start;
-        self.pass = self.checkers.kept.is_compacted().then(|| Pass {
-            map: ReaderMap::new(start),
-            before_stall: self.rng.between(1, 12),
-            must_reach: Offset(0),
-        });
+        self.pass = self
+            .checkers
+            .retention_checker
+            .is_compacted()
+            .then(|| Pass {
+                map: ReaderMap::new(start),
+                responses_until_stall: self.rng.between(1, 12),
+                must_reach: Offset(0),
+            });
     }
 
     /// Returns the larger Fetch size if `reader` is the slow reader and is catching up.
     pub(crate) fn catch_up_bytes(&self, reader: usize) -> Option<i32> {
         let pass = self.pass.as_ref().filter(|_| reader == SLOW_READER)?;
-        (pass.before_stall == 0).then_some(CATCH_UP_BYTES)
+        (pass.responses_until_stall == 0).then_some(CATCH_UP_BYTES)
     }
 
     /// Applies the records in `from..end` to the slow reader's map. Returns the delay before its
     /// next request.
     pub(crate) fn apply(&mut self, from: Offset, end: Offset, records: &[u8]) -> Option<Nanos> {
         let pass = self.pass.as_mut()?;
-        let asked_at = self.readers[SLOW_READER].asked_at?;
+        let asked_at = self.readers[SLOW_READER].sent_at?;
         let mut offsets = 0;
         for (header, range) in batches(records).map_while(Result::ok) {
             offsets += i64::from(header.count);
@@ -46,8 +50,8 @@ impl World {
         if offsets != end.0 - from.0 {
             pass.must_reach = self.checkers.committed.log().end();
         }
-        let stalls = pass.before_stall == 1;
-        pass.before_stall = pass.before_stall.saturating_sub(1);
+        let stalls = pass.responses_until_stall == 1;
+        pass.responses_until_stall = pass.responses_until_stall.saturating_sub(1);
         let longest = self.scenario.tombstones_ms.unsigned_abs() * MS;
         Some(match stalls {
             true => self.rng.below(longest.clamp(S, 5 * S)),
@@ -60,12 +64,12 @@ impl World {
     pub(crate) fn maybe_finish_pass(&mut self, end: Offset) -> Result<(), Violation> {
         let position = self.readers[SLOW_READER].position;
         let Some(pass) = &self.pass else {
-            if self.checkers.kept.is_compacted() {
+            if self.checkers.retention_checker.is_compacted() {
                 self.begin_pass(Offset(0));
             }
             return Ok(());
         };
-        if pass.before_stall > 0 || position < end.max(pass.must_reach) {
+        if pass.responses_until_stall > 0 || position < end.max(pass.must_reach) {
             return Ok(());
         }
         self.checkers.states.follow(self.checkers.committed.log());

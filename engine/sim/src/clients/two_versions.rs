@@ -1,7 +1,7 @@
 //! A state machine with an old and a new application version, for testing rolling upgrades.
 //! `faults/upgrades.rs` chooses the version that each node runs.
 
-use crate::machines::{Chain, NEW_COMMAND, command};
+use crate::machines::{ChecksumMachine, NEW_COMMAND, command};
 use crate::subject::{Rollout, Subject, Typed};
 use quorate_format::{BatchHeader, LoggedMachine};
 use quorate_raft::Offset;
@@ -12,16 +12,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 pub(crate) struct TwoVersions {
-    old: Typed<Chain<1>>,
-    new: Typed<Chain<2>>,
+    old: Typed<ChecksumMachine<1>>,
+    new: Typed<ChecksumMachine<2>>,
     rollout: Rollout,
 }
 
 impl TwoVersions {
     pub(crate) fn new() -> Self {
         Self {
-            old: Typed::new(Rc::new(Chain::default), Rc::new(command)),
-            new: Typed::new(Rc::new(Chain::default), Rc::new(command)),
+            old: Typed::new(Rc::new(ChecksumMachine::default), Rc::new(command)),
+            new: Typed::new(Rc::new(ChecksumMachine::default), Rc::new(command)),
             rollout: Rollout::default(),
         }
     }

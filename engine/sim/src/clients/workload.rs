@@ -61,9 +61,9 @@ pub(crate) struct Idempotent {
     /// The unacknowledged batches in sequence order, at most [`BATCHES_KEPT`].
     pub(crate) in_flight: VecDeque<Produced>,
     /// The time at which the producer last sent its batches.
-    pub(crate) asked_at: Nanos,
+    pub(crate) sent_at: Nanos,
     /// Whether the producer's next send is already scheduled.
-    pub(crate) is_waking: bool,
+    pub(crate) is_send_scheduled: bool,
     pub(crate) pace: Pace,
     pub(crate) is_done: bool,
 }
@@ -86,9 +86,9 @@ pub(crate) struct Client {
     /// The index of the node that the producer believes to be the leader.
     pub(crate) target: usize,
     /// The batch in flight, if any.
-    pub(crate) waits_for: Option<OpId>,
+    pub(crate) in_flight: Option<OpId>,
     /// The time at which the latest batch was sent.
-    pub(crate) asked_at: Nanos,
+    pub(crate) sent_at: Nanos,
     pub(crate) pace: Pace,
     /// Whether the producer has stopped creating batches.
     pub(crate) is_done: bool,
@@ -125,7 +125,7 @@ pub(crate) struct Reader {
     /// The number of the latest request. Responses to earlier requests are ignored.
     pub(crate) request_id: u64,
     /// The time at which the pending request was sent, if there is one.
-    pub(crate) asked_at: Option<Nanos>,
+    pub(crate) sent_at: Option<Nanos>,
 }
 
 /// One pass of the slow reader through the log.
@@ -133,7 +133,7 @@ pub(crate) struct Reader {
 pub(crate) struct Pass {
     pub(crate) map: ReaderMap,
     /// The number of non-empty responses left until the reader stalls.
-    pub(crate) before_stall: u64,
+    pub(crate) responses_until_stall: u64,
     /// The offset that the reader must reach before its map is checked, because records that
     /// compaction removed may have their replacements anywhere below it.
     pub(crate) must_reach: Offset,
@@ -149,7 +149,7 @@ const SHORT_LIVED_KEYS: usize = 16;
 #[derive(Debug)]
 pub struct Batches {
     rng: Rng,
-    made: u64,
+    generated_count: u64,
     /// The short-lived keys that have been written but not yet deleted.
     short_lived: Vec<u64>,
 }
@@ -160,14 +160,14 @@ impl Batches {
     pub fn new(rng: Rng) -> Self {
         Self {
             rng,
-            made: 0,
+            generated_count: 0,
             short_lived: Vec::new(),
         }
     }
 
     /// Returns the id that the next batch will get.
     pub(crate) fn next_op(&self) -> OpId {
-        OpId(self.made)
+        OpId(self.generated_count)
     }
 
     /// Chooses the key for record `index` of a batch, and whether the record is a tombstone.
@@ -233,7 +233,7 @@ impl Batches {
     ) -> Produced {
         let condition = expected.map_or(Condition::<&[u8]>::Absent, Condition::Offset);
         let (op, text) = (self.next_op(), condition.value());
-        self.made += 1;
+        self.generated_count += 1;
         let mut builder = BatchBuilder::produced().idempotent(id, epoch, 0);
         builder.push(NewRecord {
             timestamp,
@@ -253,8 +253,8 @@ impl Batches {
         padding_max: u64,
         mut builder: BatchBuilder,
     ) -> Produced {
-        let op = OpId(self.made);
-        self.made += 1;
+        let op = OpId(self.generated_count);
+        self.generated_count += 1;
         let records = self.rng.between(1, 5);
         let mut value = op.0.to_be_bytes().to_vec();
         for index in 0..records {

@@ -21,7 +21,7 @@ const WRONG_HOST: &str = "nowhere";
 
 /// The outcome of connecting to an address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reach {
+pub(crate) enum ConnectOutcome {
     /// The connection reaches the node's host.
     Node,
     Refused,
@@ -41,19 +41,19 @@ impl World {
 
     /// Returns the outcome of connecting to `node` at `endpoint`. Half of the wrong addresses
     /// refuse connections, and the rest never respond.
-    pub(crate) fn reach(&self, node: usize, endpoint: &Endpoint) -> Reach {
+    pub(crate) fn connect_outcome(&self, node: usize, endpoint: &Endpoint) -> ConnectOutcome {
         if *endpoint == self.nodes[node].address || &*endpoint.host == NAMES_HOST {
-            return Reach::Node;
+            return ConnectOutcome::Node;
         }
         match (endpoint.port / PORTS_PER_MOVE + endpoint.port) % 2 {
-            0 => Reach::Refused,
-            _ => Reach::Silence,
+            0 => ConnectOutcome::Refused,
+            _ => ConnectOutcome::Silence,
         }
     }
 
     /// Updates a node's configuration with the current addresses before it starts.
     pub(crate) fn read_addresses(&mut self, node: usize) {
-        let nodes = self.own_nodes().iter();
+        let nodes = self.legitimate_nodes().iter();
         let addresses: Vec<Endpoint> = nodes.map(|node| node.address.clone()).collect();
         let place = &mut self.nodes[node];
         place.node_config.has_names = place.node_config.voters.is_empty() || self.stats.moves > 0;
@@ -69,7 +69,7 @@ impl World {
     pub(crate) fn move_nodes(&mut self, first: usize, rng: &mut Rng) -> bool {
         // A node that has moved and also advertises a wrong address could not be found.
         let is_out = |node: &Node| node.outage.is_some() || node.advertises_wrongly;
-        let has_outage = self.own_nodes().iter().any(is_out);
+        let has_outage = self.legitimate_nodes().iter().any(is_out);
         if has_outage || self.is_stray_lasting() || self.scenario.ignores_process_ids() {
             return false;
         }
@@ -89,7 +89,7 @@ impl World {
                 self.crash_and_restart(node, rng);
             }
         }
-        self.later(rng.between(100 * MS, 2 * S), FollowUp::QuietPeriod);
+        self.schedule_follow_up(rng.between(100 * MS, 2 * S), FollowUp::QuietPeriod);
         true
     }
 
@@ -102,7 +102,10 @@ impl World {
     /// Restarts a node with a wrong advertised address but the same listen address. Returns false
     /// if the fault must be postponed.
     pub(crate) fn advertise_wrongly(&mut self, node: usize, rng: &mut Rng) -> bool {
-        let has_mistake = self.own_nodes().iter().any(|node| node.advertises_wrongly);
+        let has_mistake = self
+            .legitimate_nodes()
+            .iter()
+            .any(|node| node.advertises_wrongly);
         let is_checked = self.voters.are_logged && !self.scenario.ignores_process_ids();
         if has_mistake || !self.nodes[node].is_up() || !is_checked || !self.is_listed(node) {
             return false;
@@ -113,7 +116,7 @@ impl World {
         self.nodes[node].advertises_wrongly = true;
         self.crash(node);
         self.start_later(node, 20 * MS, 100 * MS);
-        self.later(rng.between(500 * MS, 3 * S), FollowUp::QuietPeriod);
+        self.schedule_follow_up(rng.between(500 * MS, 3 * S), FollowUp::QuietPeriod);
         true
     }
 
@@ -126,7 +129,7 @@ impl World {
                 listed.is_none_or(|voter| voter.endpoint == *address)
             })
         };
-        address.port < PORTS_PER_MOVE || self.own_nodes().iter().all(knows_it)
+        address.port < PORTS_PER_MOVE || self.legitimate_nodes().iter().all(knows_it)
     }
 
     /// Corrects all wrong advertised addresses and restarts the affected nodes.

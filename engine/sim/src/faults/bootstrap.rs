@@ -90,7 +90,7 @@ impl World {
     }
 
     fn is_before_votes(&self) -> bool {
-        self.own_nodes().iter().all(|node| {
+        self.legitimate_nodes().iter().all(|node| {
             let running = node.running.as_ref();
             running.is_some_and(|running| running.member.replica.raft().epoch().0 == 0)
         })
@@ -106,7 +106,7 @@ impl World {
 
     /// Wipes all initial voters but one at the end of a `quorate start` run, and checks that no
     /// wiped node becomes leader. The other nodes stay down at first and are restarted later.
-    pub(crate) fn empty_all_but_one(&mut self) -> Result<(), Violation> {
+    pub(crate) fn wipe_all_but_one(&mut self) -> Result<(), Violation> {
         let (voters, nodes) = (self.scenario.voters, self.scenario.nodes());
         if self.scenario.first_command() != FirstCommand::Start || voters < 2 {
             return Ok(());

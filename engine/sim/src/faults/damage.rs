@@ -4,7 +4,7 @@ use crate::checkers::{Violation, entries_in};
 use crate::mutant::Mutant;
 use crate::rng::Rng;
 use crate::world::World;
-use crate::world::node::{Flipped, Input, Loss, Node};
+use crate::world::node::{BitFlip, Input, Loss, Node};
 use crate::world::setup::{id_of, log_dir};
 use bytes::Bytes;
 use quorate_format::{BatchHeader, batches, crc32c, stamp};
@@ -21,7 +21,7 @@ impl World {
     pub(crate) fn damage(&mut self, node: usize, rng: &mut Rng) {
         let is_out = |other: &Node| other.outage.is_some() || other.loss != Loss::Nothing;
         if self
-            .own_nodes()
+            .legitimate_nodes()
             .iter()
             .any(|other| other.is_damaged() || is_out(other))
         {
@@ -45,9 +45,9 @@ impl World {
         let Some(path) = self.nodes[node].snapshot_path() else {
             return false;
         };
-        let is_damaged = !self.own_nodes().iter().any(Node::is_damaged)
+        let is_damaged = !self.legitimate_nodes().iter().any(Node::is_damaged)
             && self.are_voters_settled()
-            && self.can_do_without(node)
+            && self.has_majority_without(node)
             && self.flip(node, path, rng);
         self.stats.damaged_snapshots += u64::from(is_damaged);
         is_damaged
@@ -64,12 +64,12 @@ impl World {
         let position = rng.index(bytes);
         disk.flip(&path, position, MASK);
         let checksum = crc32c(&disk.content(&path).unwrap_or_default());
-        self.trace.say(
+        self.trace.print_line(
             self.now,
             node,
             format_args!("byte {position} of {} changes", path.display()),
         );
-        self.nodes[node].flipped = Some(Flipped {
+        self.nodes[node].injected_corruption = Some(BitFlip {
             path,
             position,
             checksum,
@@ -81,12 +81,12 @@ impl World {
     /// Repair during startup needs sockets, so the simulator cannot run it.
     pub(crate) fn undo_damage(&mut self, node: usize) {
         let place = &mut self.nodes[node];
-        let is_found = |flipped: &mut Flipped| {
+        let is_found = |flipped: &mut BitFlip| {
             let image = place.disk.duplicate();
             image.revive();
             !flipped.is_in_snapshot() || open_snapshot(&image, &flipped.path).is_err()
         };
-        if let Some(flipped) = place.flipped.take_if(is_found) {
+        if let Some(flipped) = place.injected_corruption.take_if(is_found) {
             flipped.undo_on(&place.disk);
         }
     }
@@ -102,7 +102,9 @@ impl World {
             let plan = running.member.replica.plan_repair_read(from, READ_BYTES)?;
             let records = plan.run(&self.nodes[other].disk).ok()?;
             match self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
-                true => self.uncommitted_instead(other, &records).or(Some(records)),
+                true => self
+                    .repair_from_uncommitted(other, &records)
+                    .or(Some(records)),
                 false => Some(records),
             }
         };
@@ -115,7 +117,7 @@ impl World {
         if let Ok(quorate_storage::Repaired::Whole { batches }) = &result {
             self.stats.repairs += u64::from(*batches > 0);
             let path = log_dir().join(format!("{:020}.log", repair.base().0));
-            let flipped = &mut self.nodes[node].flipped;
+            let flipped = &mut self.nodes[node].injected_corruption;
             flipped.take_if(|flipped| flipped.path == path);
             // The repaired batches must equal the original ones.
             let content = self.nodes[node]
@@ -131,7 +133,7 @@ impl World {
 
     /// Implements [`Mutant::RepairedUncommitted`]. Returns a batch of the same size from the newest
     /// segment of `node`, stamped with the offset and epoch of the first batch in `records`.
-    fn uncommitted_instead(&self, node: usize, records: &Bytes) -> Option<Bytes> {
+    fn repair_from_uncommitted(&self, node: usize, records: &Bytes) -> Option<Bytes> {
         let (wanted, _) = batches(records).next()?.ok()?;
         let disk = &self.nodes[node].disk;
         let names = disk.list(&log_dir()).ok()?;
@@ -158,7 +160,7 @@ impl Node {
 
     /// Returns whether a file that the node still needs is corrupted.
     pub(crate) fn is_damaged(&self) -> bool {
-        self.flipped.as_ref().is_some_and(|flipped| {
+        self.injected_corruption.as_ref().is_some_and(|flipped| {
             let is_replaced = self
                 .snapshot_path()
                 .is_some_and(|path| path != flipped.path);
@@ -167,11 +169,14 @@ impl Node {
     }
 
     pub(crate) fn has_damaged_snapshot(&self) -> bool {
-        self.flipped.as_ref().is_some_and(Flipped::is_in_snapshot) && self.is_damaged()
+        self.injected_corruption
+            .as_ref()
+            .is_some_and(BitFlip::is_in_snapshot)
+            && self.is_damaged()
     }
 }
 
-impl Flipped {
+impl BitFlip {
     fn is_in_snapshot(&self) -> bool {
         self.path.extension().is_some_and(|end| end == "checkpoint")
     }

@@ -7,7 +7,7 @@ use crate::world::queue::{Nanos, S};
 use crate::world::{Event, FollowUp, World};
 
 impl World {
-    pub(crate) fn later(&mut self, delay: Nanos, follow_up: FollowUp) {
+    pub(crate) fn schedule_follow_up(&mut self, delay: Nanos, follow_up: FollowUp) {
         self.queue
             .push(self.now + delay, Event::FollowUp(follow_up));
     }
@@ -20,14 +20,18 @@ impl World {
             FollowUp::EndSecondHistory => self.end_second_history(),
             FollowUp::NewProgram(node, incarnation) => self.restart_outdated(node, incarnation),
             FollowUp::NewRelease(_) if matches!(self.phase, Phase::Quiet { .. }) => {
-                self.later(S, follow_up)
+                self.schedule_follow_up(S, follow_up)
             }
             _ if self.phase != Phase::Faults => {}
-            FollowUp::NewRelease(node) if !self.may_upgrade(node) => self.later(S, follow_up),
+            FollowUp::NewRelease(node) if !self.may_upgrade(node) => {
+                self.schedule_follow_up(S, follow_up)
+            }
             FollowUp::NewRelease(node) => self.install_new_release(node),
-            FollowUp::QuietPeriod if self.is_in_long_partition() => self.later(S, follow_up),
+            FollowUp::QuietPeriod if self.is_in_long_partition() => {
+                self.schedule_follow_up(S, follow_up)
+            }
             FollowUp::QuietPeriod => self.begin_quiet_period(),
-            FollowUp::Change(change) => self.ask(change),
+            FollowUp::Change(change) => self.request_change(change),
             FollowUp::Hang(node) => _ = self.begin_outage(node, Outage::Hung, rng),
             FollowUp::MissPolicy(node) => self.miss_policy(node, rng),
             FollowUp::Wipe(node) => return self.wipe(node, rng),

@@ -14,7 +14,7 @@ impl World {
     /// Hangs or kills a node if a majority remains without it. Returns whether the outage began.
     pub(crate) fn begin_outage(&mut self, node: usize, outage: Outage, rng: &mut Rng) -> bool {
         let is_there = self.nodes[node].is_up() && self.nodes[node].outage.is_none();
-        if self.phase != Phase::Faults || !is_there || !self.can_do_without(node) {
+        if self.phase != Phase::Faults || !is_there || !self.has_majority_without(node) {
             return false;
         }
         self.nodes[node].outage = Some(outage);
@@ -28,7 +28,7 @@ impl World {
                 self.stats.deaths += 1;
             }
         }
-        self.later(rng.between(100 * MS, 3 * S), FollowUp::QuietPeriod);
+        self.schedule_follow_up(rng.between(100 * MS, 3 * S), FollowUp::QuietPeriod);
         true
     }
 
@@ -54,7 +54,7 @@ impl World {
         self.nodes[node].refuses_until = self.now + duration;
         self.break_connections(node);
         // Followers elect a new leader immediately, and only ListOffsets is guaranteed to notice.
-        self.break_leases();
+        self.suspend_lease_checks();
         self.leases_hold_from += duration;
         true
     }
@@ -80,7 +80,7 @@ impl World {
             return false;
         }
         self.stats.changes_after_faults += 1;
-        self.later(rng.below(50 * MS), FollowUp::Change(change));
+        self.schedule_follow_up(rng.below(50 * MS), FollowUp::Change(change));
         true
     }
 
@@ -92,7 +92,7 @@ impl World {
             return false;
         }
         self.joining = Some(node);
-        self.ask(Change::Add(self.nodes[node].node_config.replica));
+        self.request_change(Change::Add(self.nodes[node].node_config.replica));
         true
     }
 
@@ -106,7 +106,7 @@ impl World {
         {
             let delay = self.rng.between(MS, 20 * MS);
             self.network.cut(leader, node, self.now + delay + 1);
-            self.later(delay, FollowUp::Hang(leader));
+            self.schedule_follow_up(delay, FollowUp::Hang(leader));
         }
     }
 }

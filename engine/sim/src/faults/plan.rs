@@ -119,7 +119,7 @@ pub enum Fault {
 
 /// The faults that are postponed until their preconditions hold. Repeated entries are picked more
 /// often.
-const WAITING: [Fault; 18] = [
+const POSTPONABLE: [Fault; 18] = [
     Fault::Hang,
     Fault::HangLeader,
     Fault::HangAtChange,
@@ -140,7 +140,7 @@ const WAITING: [Fault; 18] = [
     Fault::OlderRelease,
 ];
 
-/// The plan contains one fault from [`WAITING`] per interval of this length.
+/// The plan contains one fault from [`POSTPONABLE`] per interval of this length.
 pub(crate) const WAITING_INTERVAL: Nanos = 4 * S;
 
 /// The faults that can hit any node. Repeated entries are picked more often.
@@ -201,7 +201,7 @@ const OF_LEADER: [Fault; 10] = [
 ];
 
 /// One in this many planned faults targets the leader.
-const LEADER_EVERY: usize = 3;
+const LEADER_FAULT_PERIOD: usize = 3;
 
 /// A scheduled fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -224,7 +224,7 @@ pub fn plan(rng: &mut Rng, until: Nanos) -> Vec<Planned> {
         all.push(Planned {
             number: 0,
             at: S + index * WAITING_INTERVAL + rng.below(WAITING_INTERVAL),
-            fault: rng.pick(&WAITING),
+            fault: rng.pick(&POSTPONABLE),
             seed: rng.next_u64(),
         });
     }
@@ -248,7 +248,7 @@ pub fn plan_of(any: &[Fault], of_leader: &[Fault], rng: &mut Rng, until: Nanos) 
     let planned = |number: usize| Planned {
         number,
         at: first + interval * number as u64 + rng.below(interval),
-        fault: if number % LEADER_EVERY == LEADER_EVERY - 1 {
+        fault: if number % LEADER_FAULT_PERIOD == LEADER_FAULT_PERIOD - 1 {
             rng.pick(of_leader)
         } else {
             rng.pick(any)
@@ -272,7 +272,11 @@ mod tests {
             assert!(plan.is_sorted_by_key(|planned| planned.at));
             kinds.extend(plan.iter().map(|planned| planned.fault));
         }
-        let all: BTreeSet<Fault> = ANY.into_iter().chain(OF_LEADER).chain(WAITING).collect();
+        let all: BTreeSet<Fault> = ANY
+            .into_iter()
+            .chain(OF_LEADER)
+            .chain(POSTPONABLE)
+            .collect();
         assert_eq!(kinds, all);
     }
 }

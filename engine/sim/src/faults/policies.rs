@@ -46,21 +46,23 @@ impl World {
             return false;
         }
         let policy = self.policy(Cleanup::Delete);
-        self.ask(Change::Policy(policy));
-        self.later(rng.between(100 * MS, S), FollowUp::MissPolicy(node));
+        self.request_change(Change::Policy(policy));
+        self.schedule_follow_up(rng.between(100 * MS, S), FollowUp::MissPolicy(node));
         true
     }
 
     /// Crashes `node` and replaces the `delete` policy while the node is down.
     pub(crate) fn miss_policy(&mut self, node: usize, rng: &mut Rng) {
-        if self.checkers.kept.policy().cleanup != Cleanup::Delete || !self.nodes[node].is_up() {
+        if self.checkers.retention_checker.policy().cleanup != Cleanup::Delete
+            || !self.nodes[node].is_up()
+        {
             return;
         }
         self.stats.missed_policies += 1;
         self.crash(node);
         self.start_later(node, 2 * S, 6 * S);
         let policy = self.policy(rng.pick(&[Cleanup::Keep, Cleanup::Compact]));
-        self.later(
+        self.schedule_follow_up(
             rng.below(500 * MS),
             FollowUp::Change(Change::Policy(policy)),
         );
@@ -78,19 +80,19 @@ impl World {
                 retention_ms: 20_000,
                 ..self.policy(Cleanup::Delete)
             };
-            self.ask(Change::Policy(policy));
+            self.request_change(Change::Policy(policy));
         }
         let ms = rng.pick(&[30_000, 3_600_000, 30 * 24 * 3_600_000]);
         self.stats.clock_jumps += 1;
         self.trace
             .note(self.now, node, "has a clock {a} ms ahead", ms, 0);
         self.nodes[node].clocks.jump_wall(ms.cast_signed());
-        self.later(rng.between(S, 12 * S), FollowUp::SetClock(node));
+        self.schedule_follow_up(rng.between(S, 12 * S), FollowUp::SetClock(node));
         true
     }
 
     pub(crate) fn set_clock(&mut self, node: usize) {
-        self.follow_policy(node);
+        self.advance_retention_checker(node);
         self.trace
             .note(self.now, node, "has its wall clock corrected", 0, 0);
         self.nodes[node].clocks.set_wall();
@@ -107,21 +109,21 @@ impl World {
         // Control batches carry the leader's possibly wrong time. They hold no client records, so
         // treat them as expired.
         let time_ms = if entry.is_control { 0 } else { time_ms };
-        let kept = &mut self.checkers.kept;
+        let kept = &mut self.checkers.retention_checker;
         kept.on_append(entry.content, header.size as u64, time_ms, policy);
     }
 
     /// Advances the retention checker to the current time, using the log and the voter set of
     /// `node`.
-    pub(crate) fn follow_policy(&mut self, node: usize) {
-        let now_ms = match self.checkers.kept.policy().cleanup {
+    pub(crate) fn advance_retention_checker(&mut self, node: usize) {
+        let now_ms = match self.checkers.retention_checker.policy().cleanup {
             Cleanup::Delete => self.time_of_majority(node),
             Cleanup::Keep | Cleanup::Compact => true_wall_ms(self.now),
         };
         let checkers = &mut self.checkers;
         let (committed, own) = (checkers.committed.log(), checkers.logs[node].appended());
         let now_ms = now_ms + CLOCK_TOLERANCE_MS;
-        checkers.kept.follow(committed, own, now_ms);
+        checkers.retention_checker.follow(committed, own, now_ms);
     }
 
     /// Returns the latest wall-clock time that a majority of the voters have reached, or the true

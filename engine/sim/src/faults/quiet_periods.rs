@@ -12,7 +12,7 @@
 
 use crate::checkers::{OpId, Violation};
 use crate::faults::plan::Phase;
-use crate::trace::Who;
+use crate::trace::EventSource;
 use crate::world::disk::disarm;
 use crate::world::queue::{MS, Nanos, S};
 use crate::world::{Event, FollowUp, World};
@@ -41,14 +41,15 @@ impl World {
             let rng = &mut self.rng.fork();
             self.crash_and_restart(leader, rng);
         }
-        self.trace.note(self.now, Who::World, "a lull begins", 0, 0);
+        self.trace
+            .note(self.now, EventSource::World, "a lull begins", 0, 0);
         self.end_transient_faults();
         self.newest_acknowledged = None;
         self.phase = Phase::Quiet {
             since: self.now,
             first: self.batches.next_op(),
         };
-        self.later(PROBE_INTERVAL, FollowUp::Probe);
+        self.schedule_follow_up(PROBE_INTERVAL, FollowUp::Probe);
     }
 
     /// Ends all transient faults and schedules the restart of crashed nodes.
@@ -94,12 +95,13 @@ impl World {
         if let Some(leader) = self.leader() {
             self.send_one_batch(leader);
         }
-        self.later(PROBE_INTERVAL, FollowUp::Probe);
+        self.schedule_follow_up(PROBE_INTERVAL, FollowUp::Probe);
         Ok(())
     }
 
     fn end_quiet_period(&mut self) {
-        self.trace.note(self.now, Who::World, "the lull ends", 0, 0);
+        self.trace
+            .note(self.now, EventSource::World, "the lull ends", 0, 0);
         self.stats.lulls += 1;
         self.phase = Phase::Faults;
         self.end_outages();
@@ -108,7 +110,7 @@ impl World {
         if self.is_last_quiet_period {
             self.heal();
         } else {
-            self.network.disturb();
+            self.network.enable_random_faults();
         }
     }
 }

@@ -30,10 +30,10 @@ impl World {
         }
         // An older release has no protection against wiped disks.
         let is_usual = |other: &Node| other.older_release.is_none() && other.loss == Loss::Nothing;
-        if !self.own_nodes().iter().all(is_usual) || !self.nodes[node].is_up() {
+        if !self.legitimate_nodes().iter().all(is_usual) || !self.nodes[node].is_up() {
             return false;
         }
-        let version = match self.are_voters_moving() {
+        let version = match self.has_dynamic_voters() {
             true => VOTERS_IN_LOG,
             false => FIXED_VOTERS_ONLY,
         };
@@ -42,9 +42,9 @@ impl World {
         self.start_later(node, 20 * MS, 100 * MS);
         if version == FIXED_VOTERS_ONLY && self.may_change_voters() {
             let upgrade = FollowUp::Change(Change::Upgrade);
-            self.later(rng.below(S), upgrade);
+            self.schedule_follow_up(rng.below(S), upgrade);
         }
-        self.later(rng.between(2 * S, 8 * S), FollowUp::NewRelease(node));
+        self.schedule_follow_up(rng.between(2 * S, 8 * S), FollowUp::NewRelease(node));
         true
     }
 

@@ -38,7 +38,7 @@ impl World {
     }
 
     /// Returns the legitimate voters and observers, excluding the stray process.
-    pub(crate) fn own_nodes(&self) -> &[Node] {
+    pub(crate) fn legitimate_nodes(&self) -> &[Node] {
         &self.nodes[..self.scenario.nodes()]
     }
 
@@ -59,7 +59,7 @@ impl World {
             || is_copy && voter == leader
             || !self.is_known(voter, leader, longest_ms)
             || is_copy && !self.is_connected(voter, leader)
-            || self.is_change_asked()
+            || self.is_change_requested()
         {
             return;
         }
@@ -92,11 +92,11 @@ impl World {
         };
         self.nodes[place].address = endpoint(id_of(place));
         self.nodes[place].disk = disk;
-        let flipped = self.nodes[voter].flipped.clone();
-        self.nodes[place].flipped = flipped.filter(|_| is_copy);
+        let flipped = self.nodes[voter].injected_corruption.clone();
+        self.nodes[place].injected_corruption = flipped.filter(|_| is_copy);
         self.undo_damage(place);
         let text = format_args!("a stray starts with the id of {id}: {mistake:?}");
-        self.trace.say(self.now, place, text);
+        self.trace.print_line(self.now, place, text);
         if self.begin_stray(rng.next_u64()) {
             let at = self.now + rng.between(longest_ms / 4, longest_ms) * MS;
             let incarnation = self.nodes[place].incarnation;
@@ -156,7 +156,7 @@ impl World {
         let running = self.nodes[leader].running.as_ref();
         let raft = running.map(|running| running.member.replica.raft());
         raft.is_some_and(|raft| raft.is_connected_to(id_of(voter), start))
-            && self.network.is_taken(voter, leader)
+            && self.network.has_pending_request(voter, leader)
             && self.nodes[leader].refuses_until <= self.now
     }
 
@@ -213,7 +213,7 @@ impl World {
     /// Stops the stray process if it runs on a copy of a voter's disk.
     pub(crate) fn end_copy(&mut self) {
         let stray = self.stray_replica();
-        let mut own = self.own_nodes().iter();
+        let mut own = self.legitimate_nodes().iter();
         if !self.is_stray_lasting() && own.any(|node| node.node_config.replica == stray) {
             self.stop_stray();
         }

@@ -5,7 +5,7 @@
 use crate::checkers::Violation;
 use crate::clients::program::{AgentInput, Open};
 use crate::faults::voters::index_of_id;
-use crate::machines::Chain;
+use crate::machines::ChecksumMachine;
 use crate::subject::Rollout;
 use crate::world::node::Input;
 use crate::world::queue::{MS, Nanos, S};
@@ -55,7 +55,7 @@ impl World {
         if is_due && rollout.upgraded.contains(&node) {
             rollout.raises += 1;
             let program = self.program.as_mut().expect("it has the rollout");
-            let made = program.calls.raise_version::<Chain<2>>(2);
+            let made = program.calls.raise_version::<ChecksumMachine<2>>(2);
             let (call, open) = made.expect("there is no limit");
             program.open.push(Open::Raise(open));
             self.trace.note(self.now, node, "raises the version", 0, 0);
@@ -104,7 +104,7 @@ impl World {
         if !is_outdated || !reason.contains("Start the newer binary") {
             return Err(Violation::State(format!("node {}: {reason}", id_of(node))));
         }
-        self.later(0, FollowUp::NewProgram(node, self.nodes[node].incarnation));
+        self.schedule_follow_up(0, FollowUp::NewProgram(node, self.nodes[node].incarnation));
         Ok(())
     }
 

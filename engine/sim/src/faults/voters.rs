@@ -41,14 +41,14 @@ impl World {
 
     /// Returns whether membership is dynamic, because a log contains a voter set or the quorum was
     /// formatted with one.
-    pub(crate) fn are_voters_moving(&self) -> bool {
+    pub(crate) fn has_dynamic_voters(&self) -> bool {
         self.voters.are_logged || !self.sets_that_may_count().is_empty()
     }
 
     /// Returns whether every potentially effective voter set keeps a healthy majority without
     /// `node`. Returns false while another node is changing the voters, because that node cannot
     /// anticipate the fault.
-    pub(crate) fn can_do_without(&self, node: usize) -> bool {
+    pub(crate) fn has_majority_without(&self, node: usize) -> bool {
         let is_sound = |key: &&ReplicaKey| {
             let place = index_of_id(key.id);
             let other = &self.nodes[place];
@@ -74,7 +74,7 @@ impl World {
         };
         let has_first = !self.voters.are_logged || self.is_nothing_committed();
         let sets = self.sets_that_may_count();
-        self.own_nodes().iter().enumerate().all(core_can)
+        self.legitimate_nodes().iter().enumerate().all(core_can)
             && sets.iter().all(|set| has_majority(&set.voters))
             && (!has_first || has_majority(&self.voters.first))
     }
@@ -97,8 +97,11 @@ impl World {
     }
 
     /// Returns whether any node has a pending request to change the voters.
-    pub(crate) fn is_change_asked(&self) -> bool {
-        let running = self.own_nodes().iter().flat_map(|node| &node.running);
+    pub(crate) fn is_change_requested(&self) -> bool {
+        let running = self
+            .legitimate_nodes()
+            .iter()
+            .flat_map(|node| &node.running);
         let mut changes = running.flat_map(|running| running.changes.values());
         changes.any(Change::changes_voters)
     }
@@ -106,7 +109,7 @@ impl World {
     /// Returns whether there is a leader whose latest voter set is committed, with no voter change
     /// or reassignment pending.
     pub(crate) fn are_voters_settled(&self) -> bool {
-        !self.is_change_asked()
+        !self.is_change_requested()
             && self.leading_core().is_some_and(|raft| {
                 raft.voters_record().is_none_or(|record| {
                     record.reassignment.is_none() && raft.high_watermark() > Some(record.offset)
@@ -116,7 +119,7 @@ impl World {
 
     /// Requests a random voter or cleanup policy change if one is allowed now, and schedules the
     /// next attempt.
-    pub(crate) fn operate_voters(&mut self) {
+    pub(crate) fn request_random_change(&mut self) {
         if !matches!(self.phase, Phase::Faults | Phase::Quiet { .. }) {
             return self.end_reassignment();
         }
@@ -125,14 +128,14 @@ impl World {
         if self.may_change_voters()
             && let Some(change) = self.some_change()
         {
-            self.ask(change);
+            self.request_change(change);
         }
     }
 
     /// Returns whether the operator may change the voters now. Changes wait while a disk is lost, a
     /// snapshot is damaged or a stray process is running.
     pub(crate) fn may_change_voters(&self) -> bool {
-        let mut nodes = self.own_nodes().iter();
+        let mut nodes = self.legitimate_nodes().iter();
         self.phase == Phase::Faults
             && self.scenario.voters_change_at().is_some()
             && nodes.all(|node| node.loss == Loss::Nothing && !node.has_damaged_snapshot())
@@ -184,7 +187,7 @@ impl World {
         let is_lost =
             |key: &ReplicaKey| self.nodes[index_of_id(key.id)].node_config.replica != *key;
         if reassignment.is_some_and(|known| known.target.iter().any(is_lost)) {
-            self.ask(Change::Cancel);
+            self.request_change(Change::Cancel);
         }
     }
 
@@ -192,7 +195,7 @@ impl World {
     /// is still pending, only cancels a reassignment that cannot finish.
     pub(crate) fn ask_to_replace(&mut self) {
         if self.are_voters_settled() {
-            self.ask(Change::Reassign(self.voters_of_leader()));
+            self.request_change(Change::Reassign(self.voters_of_leader()));
         } else {
             self.cancel_if_stuck();
         }

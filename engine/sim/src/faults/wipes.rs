@@ -30,7 +30,7 @@ impl World {
             let until = self.now + 3 * self.scenario.fetch_timeout_ms() * MS;
             self.network.cut(leader, lagging, until);
         }
-        self.later(rng.below(300 * MS), FollowUp::Wipe(node));
+        self.schedule_follow_up(rng.below(300 * MS), FollowUp::Wipe(node));
         true
     }
 
@@ -48,23 +48,23 @@ impl World {
             && !self.scenario.ignores_process_ids()
             && self.nodes[node].outage.is_none()
             && self.nodes[node].is_up()
-            && self.can_do_without(node)
-            && self.own_nodes().iter().all(has_history)
-            && self.is_met_by_voters(node)
+            && self.has_majority_without(node)
+            && self.legitimate_nodes().iter().all(has_history)
+            && self.is_known_to_all_voters(node)
     }
 
     /// Returns whether all other voters have persisted the identity of `node`. Always true for an
     /// observer, or if process identities are disabled.
-    pub(crate) fn is_met_by_voters(&self, node: usize) -> bool {
+    pub(crate) fn is_known_to_all_voters(&self, node: usize) -> bool {
         let voters = self.voters_of_leader();
         let mut others = voters.iter().map(|id| index_of_id(*id));
         self.scenario.ignores_process_ids()
             || !voters.contains(&id_of(node))
-            || others.all(|other| other == node || self.has_met(other, node))
+            || others.all(|other| other == node || self.has_stored_identity_of(other, node))
     }
 
     /// Returns whether `other` has persisted the directory id and the current start id of `node`.
-    fn has_met(&self, other: usize, node: usize) -> bool {
+    fn has_stored_identity_of(&self, other: usize, node: usize) -> bool {
         let (disk, own) = (
             &self.nodes[other].disk,
             self.nodes[other].node_config.replica,
@@ -83,7 +83,7 @@ impl World {
         self.take_disk(node);
         let command = self.scenario.first_command();
         let text = format_args!("is formatted again: {command:?}");
-        self.trace.say(self.now, node, text);
+        self.trace.print_line(self.now, node, text);
         let mut node_config =
             NodeConfig::new(&self.scenario, id_of(node), self.nodes[node].disks + 1);
         match command {
@@ -95,7 +95,7 @@ impl World {
                 node_config = NodeConfig::new(&self.scenario, id_of(node), 0);
             }
         }
-        self.later(rng.between(S, 5 * S), FollowUp::QuietPeriod);
+        self.schedule_follow_up(rng.between(S, 5 * S), FollowUp::QuietPeriod);
         if self.voters.first.len() == 1 {
             self.begin_second_history(node, node_config, rng);
             return Ok(());
@@ -114,7 +114,7 @@ impl World {
         self.nodes[place].address = self.nodes[node].address.clone();
         self.nodes[place].disk = formatted_disk(&self.scenario, &node_config);
         self.make_unique(&self.nodes[place].disk);
-        self.nodes[place].flipped = None;
+        self.nodes[place].injected_corruption = None;
         self.nodes[place].node_config = node_config;
         self.has_second_history = self.begin_stray(rng.next_u64());
         // A restarted node must be able to identify its history from its disk alone.

@@ -26,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_millis(800);
 /// The upper bound of the random delay between a producer's batches.
 const PACE_MS: u64 = 8;
 /// The backoff after a failed request.
-const RETRY: Duration = Duration::from_millis(10);
+const RETRY_BACKOFF: Duration = Duration::from_millis(10);
 /// The `max_wait_ms` of a reader's Fetch requests.
 const READ_WAIT_MS: i32 = 50;
 const READ_BYTES: i32 = 256 * 1024;
@@ -34,9 +34,9 @@ const READ_BYTES: i32 = 256 * 1024;
 const JUMPS_PER_MILLE: u64 = 5;
 
 /// The number of non-idempotent producers.
-const PLAIN: usize = 6;
+const PLAIN_PRODUCERS: usize = 6;
 /// The number of idempotent producers.
-const NUMBERED: usize = 2;
+const IDEMPOTENT_PRODUCERS: usize = 2;
 
 /// Kafka's id of the metadata topic.
 const TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
@@ -74,7 +74,9 @@ impl Clients {
             };
             thread::spawn(move || producer.run())
         };
-        let producers = (0..PLAIN + NUMBERED).map(producer).collect();
+        let producers = (0..PLAIN_PRODUCERS + IDEMPOTENT_PRODUCERS)
+            .map(producer)
+            .collect();
         let reader = |&server: &Server| {
             let reader = Reader {
                 server,
@@ -137,9 +139,9 @@ struct Producer {
 
 impl Producer {
     fn run(mut self) {
-        match self.number < PLAIN {
+        match self.number < PLAIN_PRODUCERS {
             true => self.produce_plainly(),
-            false => self.produce_numbered(),
+            false => self.produce_idempotently(),
         }
     }
 
@@ -157,7 +159,7 @@ impl Producer {
     }
 
     /// Sends idempotent batches one at a time, retrying each until it is acknowledged.
-    fn produce_numbered(&mut self) {
+    fn produce_idempotently(&mut self) {
         let Some((id, epoch)) = self.producer_id() else {
             return;
         };
@@ -254,7 +256,7 @@ impl Producer {
     fn switch_server(&mut self) {
         self.target = self.rng.index(self.servers.len());
         self.connection = None;
-        sleep(RETRY);
+        sleep(RETRY_BACKOFF);
     }
 }
 
@@ -270,7 +272,7 @@ struct Reader {
 impl Reader {
     fn run(mut self) {
         while !self.stop.load(Ordering::Acquire) {
-            let known = self.verifier.known();
+            let known = self.verifier.observed_commit_end();
             if self.rng.chance(JUMPS_PER_MILLE) {
                 let below = self.rng.below(known.0.unsigned_abs());
                 self.position = Offset(below.cast_signed());
@@ -280,7 +282,7 @@ impl Reader {
                     let (node, from) = (self.server.0, self.position);
                     self.position = self.verifier.on_read(node, from, known, &response);
                 }
-                None => sleep(RETRY),
+                None => sleep(RETRY_BACKOFF),
             }
         }
     }

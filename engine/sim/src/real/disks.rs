@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 /// The files in a log directory that are not part of the log: the election state and the
 /// preallocated segment.
-const OTHERS: [&str; 2] = ["quorum-state", "segment.spare"];
+const NON_LOG_FILES: [&str; 2] = ["quorum-state", "segment.spare"];
 
 /// Reads all complete batches from the segments in `dir`.
 ///
@@ -58,7 +58,7 @@ fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = fs::read_dir(dir)?.collect::<io::Result<Vec<_>>>()?;
     let is_of_log = |entry: &&fs::DirEntry| {
         let name = entry.file_name();
-        !OTHERS.iter().any(|other| name == **other)
+        !NON_LOG_FILES.iter().any(|other| name == **other)
     };
     Ok(entries
         .iter()
@@ -68,7 +68,7 @@ fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Replaces a log with an older copy, as if the disk had lost flushed data.
-pub(super) fn forget(dir: &Path, copy: &Path) -> io::Result<()> {
+pub(super) fn roll_back_log(dir: &Path, copy: &Path) -> io::Result<()> {
     for file in files(dir)? {
         fs::remove_file(file)?;
     }

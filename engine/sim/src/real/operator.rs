@@ -1,6 +1,6 @@
 //! Injects planned faults into real voter processes and reverts them later.
 
-use super::disks::{copy_log, forget, read_log};
+use super::disks::{copy_log, read_log, roll_back_log};
 use super::verifier::Verifier;
 use quorate_raft::NodeId;
 use quorate_sim::checkers::{LogCopy, Violation};
@@ -15,7 +15,8 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 /// The ranges of fault durations. Some are long enough to trigger an election and some are not.
-const LENGTHS_MS: [(u64, u64); 4] = [(20, 200), (200, 1_500), (1_500, 3_500), (3_500, 6_000)];
+const FAULT_DURATIONS_MS: [(u64, u64); 4] =
+    [(20, 200), (200, 1_500), (1_500, 3_500), (3_500, 6_000)];
 /// How long a process may take to exit after it is signalled.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The polling interval while waiting for a process to exit.
@@ -80,7 +81,7 @@ impl Operator {
         leader: Option<NodeId>,
     ) -> Result<String, Box<dyn Error>> {
         let rng = &mut Rng::new(planned.seed);
-        let (low, high) = rng.pick(&LENGTHS_MS);
+        let (low, high) = rng.pick(&FAULT_DURATIONS_MS);
         let length = Duration::from_millis(rng.between(low, high));
         let ids = self.ids();
         let anybody = rng.pick(&ids);
@@ -99,9 +100,13 @@ impl Operator {
                 self.voters.network().break_connections(anybody);
                 return Ok(format!("all connections of voter {anybody} break"));
             }
-            Fault::CutLink => self.degrade_links(vec![(anybody, other)], cut(), length),
-            Fault::CutOff => self.degrade_links(some_ways(rng, anybody, &ids), cut(), length),
-            Fault::CutOffLeader => self.degrade_links(some_ways(rng, leader, &ids), cut(), length),
+            Fault::CutLink => self.degrade_links(vec![(anybody, other)], severed_link(), length),
+            Fault::CutOff => {
+                self.degrade_links(random_links(rng, anybody, &ids), severed_link(), length)
+            }
+            Fault::CutOffLeader => {
+                self.degrade_links(random_links(rng, leader, &ids), severed_link(), length)
+            }
             Fault::SlowLinks => {
                 let slow = Way {
                     delay: Duration::from_millis(rng.between(1, 60)),
@@ -112,7 +117,7 @@ impl Operator {
                     ..Way::default()
                 };
                 let way = rng.pick(&[slow, lossy]);
-                self.degrade_links(some_ways(rng, anybody, &ids), way, length)
+                self.degrade_links(random_links(rng, anybody, &ids), way, length)
             }
             other => unreachable!("{other:?} is not available for real voters"),
         };
@@ -294,7 +299,7 @@ impl Operator {
             let dir = self.voters.log_dir(id);
             let copies = dir.with_extension("copy");
             match self.is_copied {
-                true => forget(&dir, &copies)?,
+                true => roll_back_log(&dir, &copies)?,
                 false => copy_log(&dir, &copies)?,
             }
         }
@@ -303,7 +308,7 @@ impl Operator {
     }
 }
 
-fn cut() -> Way {
+fn severed_link() -> Way {
     Way {
         is_cut: true,
         ..Way::default()
@@ -311,7 +316,7 @@ fn cut() -> Way {
 }
 
 /// Returns a voter's outgoing links, incoming links or both, chosen at random.
-fn some_ways(rng: &mut Rng, voter: NodeId, ids: &[NodeId]) -> Vec<(NodeId, NodeId)> {
+fn random_links(rng: &mut Rng, voter: NodeId, ids: &[NodeId]) -> Vec<(NodeId, NodeId)> {
     let others = || ids.iter().copied().filter(|id| *id != voter);
     let from = others().map(|other| (voter, other));
     let to = others().map(|other| (other, voter));

@@ -58,7 +58,7 @@ struct CheckerState {
     /// The ids and content hashes of batches that were acknowledged without an offset.
     acknowledged_without_offset: Vec<(OpId, u64)>,
     /// The highest end offset that any client has seen committed.
-    known: Offset,
+    observed_commit_end: Offset,
 }
 
 /// A thread-safe wrapper around the checkers.
@@ -146,8 +146,8 @@ impl Verifier {
                 .acknowledged
                 .on_told(produced.op, produced.content, offset);
             state.history.on_known(now, offset);
-            state.known = state
-                .known
+            state.observed_commit_end = state
+                .observed_commit_end
                 .max(Offset(offset.0 + i64::from(produced.records)));
             Ok(())
         });
@@ -155,8 +155,8 @@ impl Verifier {
 
     /// Returns the highest end offset that any client has seen committed. Later reads must report
     /// at least this high watermark.
-    pub(super) fn known(&self) -> Offset {
-        self.state().known
+    pub(super) fn observed_commit_end(&self) -> Offset {
+        self.state().observed_commit_end
     }
 
     /// Checks the response of `node` to a Fetch at `from`, and returns the next offset to fetch.
@@ -193,7 +193,7 @@ impl Verifier {
                 state.seen.shown += 1;
                 state.history.on_known(now, entry.base);
             }
-            state.known = state.known.max(end);
+            state.observed_commit_end = state.observed_commit_end.max(end);
             Ok(())
         });
         end
@@ -296,7 +296,7 @@ impl Witness for Verifier {
         match request {
             ApiRequest::Vote(_) => {
                 // A candidate that requests votes has voted for itself.
-                if let Some(epoch) = vote_asked_for(request) {
+                if let Some(epoch) = vote_request_epoch(request) {
                     self.on_vote(from, from, epoch);
                 }
             }
@@ -330,7 +330,7 @@ impl Witness for Verifier {
             ApiResponse::Vote(response) => {
                 let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
                 let is_granted = partitions.any(|partition| partition.vote_granted);
-                if let Some(epoch) = vote_asked_for(request).filter(|_| is_granted) {
+                if let Some(epoch) = vote_request_epoch(request).filter(|_| is_granted) {
                     self.on_vote(from, to, epoch);
                 }
             }
@@ -356,7 +356,7 @@ impl Witness for Verifier {
 }
 
 /// Returns the epoch of a vote request, or `None` for pre-votes and other requests.
-fn vote_asked_for(request: &ApiRequest) -> Option<Epoch> {
+fn vote_request_epoch(request: &ApiRequest) -> Option<Epoch> {
     let ApiRequest::Vote(request) = request else {
         return None;
     };

@@ -14,11 +14,11 @@ use std::thread::{sleep, spawn};
 use std::time::{Duration, Instant};
 
 /// The interval between polls of a voter.
-const PAUSE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The request timeout of a poll.
 const TIMEOUT: Duration = Duration::from_millis(300);
 /// The age after which a response is considered stale.
-const FRESH: Duration = Duration::from_millis(500);
+const STALE_AFTER: Duration = Duration::from_millis(500);
 
 /// The latest response from each voter that claims to lead, with its arrival time.
 type Claims = Mutex<BTreeMap<NodeId, (Instant, DescribeQuorumPartitionResponse)>>;
@@ -42,7 +42,7 @@ impl Watch {
                 while !stop.load(Ordering::Acquire) {
                     // Errors are expected, because the voter may be dead or suspended.
                     let _ = ask_on(id, port, &verifier, &claims, &stop);
-                    sleep(PAUSE);
+                    sleep(POLL_INTERVAL);
                 }
             });
         }
@@ -52,13 +52,13 @@ impl Watch {
     /// Returns the response from the leader with the highest epoch, ignoring stale responses.
     pub(super) fn leader(&self) -> Option<DescribeQuorumPartitionResponse> {
         let claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
-        let fresh = claims.values().filter(|(at, _)| at.elapsed() < FRESH);
+        let fresh = claims.values().filter(|(at, _)| at.elapsed() < STALE_AFTER);
         let newest = fresh.max_by_key(|(_, claim)| claim.leader_epoch);
         newest.map(|(_, claim)| claim.clone())
     }
 
     /// Returns the high watermark if every voter's log ends exactly there.
-    pub(super) fn end_of_all(&self) -> Option<Offset> {
+    pub(super) fn common_log_end(&self) -> Option<Offset> {
         let leader = self.leader()?;
         let end = leader.high_watermark;
         let mut voters = leader.current_voters.iter();
@@ -99,7 +99,7 @@ fn ask_on(
             }
         }
         drop(claims);
-        sleep(PAUSE);
+        sleep(POLL_INTERVAL);
     }
     Ok(())
 }

@@ -17,7 +17,7 @@ pub(crate) fn true_wall_ms(now: Nanos) -> i64 {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clocks {
     /// The monotonic clock's initial value plus all its jumps, in ns.
-    ahead: u64,
+    monotonic_offset_ns: u64,
     /// The number of nanoseconds that the monotonic clock advances per true millisecond.
     ns_per_ms: u64,
     /// The wall clock's offset from the true time.
@@ -27,7 +27,7 @@ pub(crate) struct Clocks {
 impl Clocks {
     pub(crate) fn new(rng: &mut Rng, drift_max: u64) -> Self {
         Self {
-            ahead: rng.below(1 << 40),
+            monotonic_offset_ns: rng.below(1 << 40),
             ns_per_ms: MS - drift_max + rng.below(2 * drift_max + 1),
             wall_ahead_ms: i64::try_from(rng.below(2_000)).unwrap_or(0) - 1_000,
         }
@@ -37,21 +37,21 @@ impl Clocks {
     pub(crate) fn read(self, now: Nanos) -> Now {
         let elapsed = now / MS * self.ns_per_ms + now % MS * self.ns_per_ms / MS;
         Now {
-            instant: Instant(self.ahead + elapsed),
+            instant: Instant(self.monotonic_offset_ns + elapsed),
             wall_ms: true_wall_ms(now) + self.wall_ahead_ms,
         }
     }
 
     /// Returns the earliest simulated time at which the monotonic clock reads at least `instant`.
     pub(crate) fn time_of(self, instant: Instant) -> Nanos {
-        let elapsed = instant.0.saturating_sub(self.ahead);
+        let elapsed = instant.0.saturating_sub(self.monotonic_offset_ns);
         let rest = elapsed % self.ns_per_ms * MS;
         elapsed / self.ns_per_ms * MS + rest.div_ceil(self.ns_per_ms)
     }
 
     /// Shifts both clocks by `ms`. A negative shift affects only the wall clock.
     pub(crate) fn jump(&mut self, ms: i64) {
-        self.ahead += u64::try_from(ms).unwrap_or(0) * MS;
+        self.monotonic_offset_ns += u64::try_from(ms).unwrap_or(0) * MS;
         self.jump_wall(ms);
     }
 

@@ -53,7 +53,7 @@ pub(crate) fn newest_segment(disk: &SimDisk) -> Option<(Offset, PathBuf)> {
 }
 
 /// Returns whether a node owns the blocks that a vote needs on a full disk.
-pub(crate) fn has_room_for_votes(disk: &SimDisk) -> bool {
+pub(crate) fn has_space_for_votes(disk: &SimDisk) -> bool {
     let standby = disk.content(&log_dir().join("quorum-state.spare"));
     standby.is_some_and(|content| !content.is_empty())
 }

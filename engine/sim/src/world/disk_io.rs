@@ -9,7 +9,7 @@
 use crate::checkers::Violation;
 use crate::faults::plan::Phase;
 use crate::mutant::Mutant;
-use crate::world::disk::{has_room_for_votes, is_blank, newest_segment, recycle};
+use crate::world::disk::{has_space_for_votes, is_blank, newest_segment, recycle};
 use crate::world::node::GroupStep;
 use crate::world::node::{GroupInFlight, Input, ROLL, Running, Task};
 use crate::world::queue::{MS, Nanos};
@@ -18,7 +18,7 @@ use crate::world::{Event, World};
 use quorate_replica::replica::FULL_DISK_RETRY_MS;
 use quorate_storage::sim_disk::SimDisk;
 use quorate_storage::{
-    DiskFile, GroupIo, Io, Zeros, is_no_room, write_history, write_quorum_state,
+    DiskFile, GroupIo, Io, ZeroFill, is_no_room, write_history, write_quorum_state,
     write_quorum_state_without_voters, write_voter_holders,
 };
 use std::io;
@@ -35,8 +35,13 @@ const SLOW_FACTOR: u64 = 20;
 const PREPARE_PAUSE: Nanos = 2 * MS;
 /// The zero-filling modes that the simulator cycles through. A real node chooses a mode from its
 /// measurements.
-const ZEROS: [Zeros; 4] = [Zeros::Write, Zeros::Write, Zeros::Yield, Zeros::Skip];
-const ZEROS_PERIOD: Nanos = 700 * MS;
+const ZERO_FILL_MODES: [ZeroFill; 4] = [
+    ZeroFill::Write,
+    ZeroFill::Write,
+    ZeroFill::Yield,
+    ZeroFill::Skip,
+];
+const ZERO_FILL_PERIOD: Nanos = 700 * MS;
 
 impl Running {
     /// Returns the slot of the in-flight write group that `step` applies to.
@@ -59,7 +64,7 @@ impl World {
             return delay;
         }
         let delay = delay * SLOW_FACTOR;
-        disk.slow_ends = disk.slow_ends.max(self.now + GROUP_STEPS / 2 * delay);
+        disk.slow_io_ends_at = disk.slow_io_ends_at.max(self.now + GROUP_STEPS / 2 * delay);
         delay
     }
 
@@ -68,11 +73,13 @@ impl World {
         if running.member.held_until().is_some() {
             return self.start_background(node, running);
         }
-        self.wait_for_room(running);
+        self.wait_for_space(running);
         // The seeds that detect the mutants were chosen with zero-filling always on.
         if self.scenario.mutant.is_none() {
-            let choice = (self.now / ZEROS_PERIOD) as usize + node;
-            running.writer.set_zeros(ZEROS[choice % ZEROS.len()]);
+            let choice = (self.now / ZERO_FILL_PERIOD) as usize + node;
+            running
+                .writer
+                .set_zero_fill(ZERO_FILL_MODES[choice % ZERO_FILL_MODES.len()]);
         }
         let incarnation = self.nodes[node].incarnation;
         while let Some(io) = running.writer.poll() {
@@ -116,7 +123,7 @@ impl World {
         self.start_background(node, running);
     }
 
-    fn wait_for_room(&mut self, running: &mut Running) {
+    fn wait_for_space(&mut self, running: &mut Running) {
         if !running.writer.waits_for_room() {
             running.full_disk_retry_at = None;
         } else if running.full_disk_retry_at.is_some_and(|at| at <= self.now) {
@@ -244,7 +251,7 @@ impl World {
         let Some(mut running) = self.nodes[node].running.take() else {
             return;
         };
-        if self.begin_flush(node, &mut running) && running.goes_on() {
+        if self.begin_flush(node, &mut running) && running.keeps_running() {
             self.start_io(node, &mut running);
         }
         self.nodes[node].running = Some(running);
@@ -276,8 +283,8 @@ impl World {
         if result.is_ok() {
             let running = self.nodes[node].running.as_mut();
             let background = running.map(|running| &mut running.background);
-            match background.filter(|background| background.is_naming()) {
-                Some(background) => background.unnamed = Some(io.data.to_vec()),
+            match background.filter(|background| background.is_rename_pending()) {
+                Some(background) => background.awaiting_segment_rename = Some(io.data.to_vec()),
                 None => self.checkers.logs[node].on_flush(&io.data)?,
             }
         }
@@ -314,10 +321,10 @@ impl World {
         let is_roll = matches!(&task, Task::Storage(job) if job.name() == ROLL);
         let result = self.carry_out_task(node, task)?;
         let is_done = matches!(&result, Input::JobDone(done) if done.is_ok());
-        running.background.has_naming_failed |= is_roll && !is_done;
+        running.background.has_roll_failed |= is_roll && !is_done;
         if is_roll
             && is_done
-            && let Some(data) = running.background.unnamed.take()
+            && let Some(data) = running.background.awaiting_segment_rename.take()
         {
             self.checkers.logs[node].on_flush(&data)?;
         }
@@ -344,12 +351,12 @@ impl World {
         Ok(match task {
             Task::Storage(job) => {
                 self.trace
-                    .say(self.now, node, format_args!("disk: {}", job.name()));
+                    .print_line(self.now, node, format_args!("disk: {}", job.name()));
                 let is_cut = job.name() == "truncate";
                 let before = is_cut.then(|| newest_segment(disk)).flatten();
                 let done = job.run();
                 if let Some((_, before)) = before {
-                    self.check_cut(node, &before)?;
+                    self.check_truncation(node, &before)?;
                 }
                 Input::JobDone(Box::new(done))
             }
@@ -393,7 +400,7 @@ impl World {
                         &self.nodes[node].node_config.voters,
                     )
                 };
-                if result.as_ref().is_err_and(is_no_room) && has_room_for_votes(disk) {
+                if result.as_ref().is_err_and(is_no_room) && has_space_for_votes(disk) {
                     return Err(self.stuck(self.now, "a full disk has kept a node from voting"));
                 }
                 let is_ok = u64::from(result.is_ok());
@@ -417,7 +424,7 @@ impl World {
     }
 
     /// Checks that the new segment after a truncation contains no stale data.
-    fn check_cut(&self, node: usize, before: &Path) -> Result<(), Violation> {
+    fn check_truncation(&self, node: usize, before: &Path) -> Result<(), Violation> {
         let disk = &self.nodes[node].disk;
         let Some((base, path)) = newest_segment(disk) else {
             return Ok(());

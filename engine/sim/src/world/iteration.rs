@@ -49,7 +49,10 @@ impl World {
     fn run_member(&mut self, node: usize, running: &mut Running) -> Result<(), Violation> {
         let now = self.nodes[node].clocks(self.now);
         self.check_lease(node, running)?;
-        running.member.service.set_room(self.some_room());
+        running
+            .member
+            .service
+            .set_room(self.random_response_budget());
         let held_until = running.member.held_until();
         running.member.begin_turn();
         while let Some(input) = running.inbox.pop_front() {
@@ -104,7 +107,7 @@ impl World {
         if is_full {
             self.check_permissions(node, running)?;
         }
-        if running.goes_on() {
+        if running.keeps_running() {
             self.start_io(node, running);
         }
         Ok(())
@@ -156,7 +159,7 @@ impl World {
         // An expired deadline was just handled, so do not wake again at the same instant.
         let member = member.map(|at| self.nodes[node].time_of(at).max(self.now + 1));
         // A disk that failed is not tried again, and the log writer does not run during a hold.
-        let may_write = running.goes_on() && running.member.held_until().is_none();
+        let may_write = running.keeps_running() && running.member.held_until().is_none();
         let room = running.full_disk_retry_at.filter(|_| may_write);
         [member, room].into_iter().flatten().min()
     }
@@ -199,7 +202,7 @@ impl World {
             Input::Answer(exchange) => {
                 if let Some((response, records)) = &exchange.answer {
                     let (from, id) = (exchange.addressed, exchange.id);
-                    if let Some(process) = &exchange.answering {
+                    if let Some(process) = &exchange.responder {
                         replica.on_introduced(now, from, process);
                     }
                     replica.on_stamped_response(now, (from, id), exchange.stamp, response, records);
@@ -254,7 +257,7 @@ impl World {
                 self.list_latest(node, running, request_id);
                 self.step_keys(node, running);
             }
-            Input::Change(number) => self.take_change(node, running, number),
+            Input::Change(number) => self.deliver_change(node, running, number),
             Input::HangUp { lane, number } => Self::hang_up(running, lane, number),
             Input::Agent(input) => self.take_agent_input(node, running, *input),
             Input::Shutdown => {
@@ -340,7 +343,7 @@ impl World {
             Ok(None) => {}
             Err(error) => {
                 self.trace
-                    .say(self.now, node, format_args!("the disk failed: {error}"));
+                    .print_line(self.now, node, format_args!("the disk failed: {error}"));
                 running.member.fail(now);
             }
         }
@@ -349,12 +352,12 @@ impl World {
     fn carry_out_all(&mut self, node: usize, running: &mut Running) -> Result<(), Violation> {
         let now = self.nodes[node].clocks(self.now);
         while let Some(work) = running.member.next_work(now) {
-            self.carry_out(node, running, work)?;
+            self.execute_work(node, running, work)?;
         }
         Ok(())
     }
 
-    fn carry_out(
+    fn execute_work(
         &mut self,
         node: usize,
         running: &mut Running,
@@ -403,7 +406,7 @@ impl World {
                 running.background.tasks.push_back(task);
             }
             Work::Snapshot(task) => {
-                self.follow_policy(node);
+                self.advance_retention_checker(node);
                 running.background.tasks.push_back(Task::Snapshot(task));
             }
             Work::Repair(repair, _) => {
@@ -417,14 +420,14 @@ impl World {
                 // The node may rebuild a damaged snapshot with different contents.
                 self.checkers.states.forget_files(id_of(node));
                 self.trace
-                    .say(self.now, node, format_args!("cannot read its log: {error}"));
+                    .print_line(self.now, node, format_args!("cannot read its log: {error}"));
             }
             Work::Committed(high_watermark) => self.on_commit(node, running, high_watermark)?,
             Work::Became(role, epoch, leader_id, reason) => {
                 let text = format_args!(
                     "becomes {role:?} in epoch {epoch} (leader {leader_id:?}): {reason}"
                 );
-                self.trace.say(self.now, node, text);
+                self.trace.print_line(self.now, node, text);
                 let number = u64::from(epoch.0.unsigned_abs());
                 self.trace
                     .note(self.now, node, "is in epoch {a}", number, role as u64);
@@ -436,7 +439,7 @@ impl World {
                 }
             }
             Work::Conflict(what, from) => {
-                self.trace.say(
+                self.trace.print_line(
                     self.now,
                     node,
                     format_args!("conflict with {from:?}: {what}"),
@@ -458,7 +461,7 @@ impl World {
         self.trace.note(self.now, node, what, end, generation);
         self.stats.truncations += 1;
         let cut = self.checkers.logs[node].on_cut(end_offset);
-        self.voters.on_cut(node, end_offset);
+        self.voters.on_truncated(node, end_offset);
         if self.is_stray(node) {
             return Ok(());
         }
@@ -471,7 +474,7 @@ impl World {
         self.trace
             .note(self.now, node, what, end.0.unsigned_abs(), generation);
         let log = self.checkers.committed.log().up_to(end);
-        self.voters.on_found(node, log.entries());
+        self.voters.on_log_recovered(node, log.entries());
         self.checkers.logs[node].on_replace(log);
     }
 
@@ -506,7 +509,7 @@ impl World {
         } else if self.has_second_history && running.member.replica.raft().role() != Role::Leader {
             // The wiped node stepped down before its first commit. Stop it before it can be
             // accepted as a voter.
-            self.later(0, FollowUp::EndSecondHistory);
+            self.schedule_follow_up(0, FollowUp::EndSecondHistory);
         }
         if quorate_format::access_edits_in(&batch.bytes).is_some() {
             self.permissions.records.insert(entry.content);
@@ -529,7 +532,7 @@ impl World {
             self.check_raise(running.member.replica.raft(), &batch.bytes)?;
         }
         self.checkers.logs[node].on_append(entry, batch.bytes.clone())?;
-        let mut asked = running.asked.values_mut();
+        let mut asked = running.pending_produces.values_mut();
         if let Some(asked) = asked.find(|asked| asked.content == entry.content) {
             asked.is_appended = true;
         }
@@ -584,7 +587,7 @@ impl World {
             checkers
                 .leaders
                 .on_commit(id_of(node), raft.epoch(), last)?;
-            self.follow_policy(node);
+            self.advance_retention_checker(node);
         }
         Ok(())
     }

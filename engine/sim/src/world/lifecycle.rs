@@ -67,16 +67,16 @@ impl World {
                 );
                 self.stats.starts += 1;
                 self.configure_hold(node);
-                self.embed(node);
+                self.start_state_machine(node);
                 if node < self.scenario.voters || self.voters.are_logged {
-                    self.break_leases();
+                    self.suspend_lease_checks();
                 }
                 self.checkers.votes.on_recovered(id, found.election)?;
                 self.checkers.votes.on_persisted(id, found.election)?;
                 for batch in found.log.from(known_end) {
                     self.checkers.contents.on_batch(id, *batch)?;
                 }
-                self.voters.on_found(node, found.log.entries());
+                self.voters.on_log_recovered(node, found.log.entries());
                 self.checkers.logs[node].on_recovered(found.log)?;
                 self.wake(node, self.now);
                 Ok(())
@@ -91,7 +91,7 @@ impl World {
             }
             Err(StartError::DiskFailed(error)) if self.phase == Phase::Faults => {
                 self.trace
-                    .say(self.now, node, format_args!("does not start: {error}"));
+                    .print_line(self.now, node, format_args!("does not start: {error}"));
                 self.start_later(node, 10 * MS, 500 * MS);
                 Ok(())
             }
@@ -175,20 +175,20 @@ impl World {
 
     /// Breaks all connections between `node` and its peers, failing the requests in flight.
     pub(crate) fn break_connections(&mut self, node: usize) {
-        for (token, exchange) in self.network.take_asked_by(node) {
-            self.forget_at(exchange.to, exchange.to_incarnation, token);
+        for (token, exchange) in self.network.take_sent_by(node) {
+            self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
             if self.nodes[node].running.is_some() {
                 let (from, id) = (exchange.addressed, exchange.id);
                 let failure = RequestFailure::Disconnected;
                 self.deliver(node, Input::Failed { from, id, failure });
             }
         }
-        for token in self.network.taken_by(node) {
+        for token in self.network.unanswered_by(node) {
             let Some(exchange) = self.network.get_mut(token) else {
                 continue;
             };
             let (from, to_incarnation) = (exchange.from, exchange.to_incarnation);
-            self.forget_at(node, to_incarnation, token);
+            self.notify_abandoned(node, to_incarnation, token);
             if let Delivery::Arrives(at) | Delivery::Breaks(at) =
                 self.network.transmit_back(self.now, node, from)
             {
@@ -202,12 +202,12 @@ impl World {
     /// its disk at a time.
     pub(crate) fn lose_disk(&mut self, node: usize) {
         let is_whole = |node: &Node| node.loss == Loss::Nothing;
-        let is_needed = node < self.scenario.voters || self.are_voters_moving();
+        let is_needed = node < self.scenario.voters || self.has_dynamic_voters();
         let can_lose = match is_needed {
             true => {
                 self.scenario.lone_voter().is_none()
-                    && self.own_nodes().iter().all(is_whole)
-                    && self.can_do_without(node)
+                    && self.legitimate_nodes().iter().all(is_whole)
+                    && self.has_majority_without(node)
             }
             false => is_whole(&self.nodes[node]) && !self.has_second_history,
         };
@@ -238,8 +238,8 @@ impl World {
                 .push(self.now + OPERATOR_INTERVAL, Event::Operator(node));
             return Ok(());
         }
-        if self.are_voters_moving() {
-            return self.operate_in_log(node);
+        if self.has_dynamic_voters() {
+            return self.advance_disk_replacement(node);
         }
         match self.nodes[node].loss {
             Loss::Nothing => return Ok(()),
@@ -247,7 +247,7 @@ impl World {
                 self.replace_disk(node)?;
             }
             // The other voters vote for the new directory only after they have persisted its id.
-            Loss::Refilling if self.are_in_sync(|_| true) && self.is_met_by_voters(node) => {
+            Loss::Refilling if self.are_in_sync(|_| true) && self.is_known_to_all_voters(node) => {
                 self.nodes[node].loss = Loss::Nothing;
                 return Ok(());
             }
@@ -261,7 +261,7 @@ impl World {
     /// Takes the next step in replacing a lost disk when the voter set is in the log. A new
     /// directory is a distinct replica, so the disk can be formatted immediately. A reassignment
     /// then swaps it in for the old one.
-    fn operate_in_log(&mut self, node: usize) -> Result<(), Violation> {
+    fn advance_disk_replacement(&mut self, node: usize) -> Result<(), Violation> {
         let (loss, key) = (self.nodes[node].loss, self.nodes[node].node_config.replica);
         let old = ReplicaKey {
             directory_id: self.nodes[node].lost_directory,
@@ -274,7 +274,7 @@ impl World {
             // Wait, because two empty logs could form a majority of the initial voters.
             Loss::Refilling if !self.has_caught_up(node) => {}
             // Reformatting reused the old directory id. The node counts once all voters know it.
-            Loss::Refilling if old == key && !self.is_met_by_voters(node) => {}
+            Loss::Refilling if old == key && !self.is_known_to_all_voters(node) => {}
             Loss::Refilling => {
                 self.nodes[node].loss = Loss::Nothing;
                 return Ok(());
@@ -326,8 +326,8 @@ impl World {
         place.lost_directory = place.node_config.replica.directory_id;
         place.node_config = node_config;
         place.disk = disk;
-        place.flipped = None;
-        self.voters.on_found(node, &[]);
+        place.injected_corruption = None;
+        self.voters.on_log_recovered(node, &[]);
         self.nodes[node].loss = Loss::Refilling;
         self.trace.note(self.now, node, "gets a new disk", 0, 0);
         let voters = (0..self.scenario.voters).map(id_of);

@@ -2,7 +2,7 @@
 //! disk before they leave. A message may then be delayed, duplicated, lost or refused.
 
 use crate::checkers::Violation;
-use crate::faults::addresses::Reach;
+use crate::faults::addresses::ConnectOutcome;
 use crate::mutant::Mutant;
 use crate::world::network::{Delivery, Exchange, ExchangeId};
 use crate::world::node::Input;
@@ -36,7 +36,7 @@ impl World {
         let continues_session = request.continues_session();
         if !continues_session {
             for (token, exchange) in self.network.drop_obsolete(node, target, to.id) {
-                self.forget_at(exchange.to, exchange.to_incarnation, token);
+                self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
             }
         }
         let connection = self.network.connection(node, target, to.id);
@@ -60,20 +60,20 @@ impl World {
             addressed: to.id,
             id,
             sender: Some(Arc::clone(&self.nodes[node].process)),
-            answering: None,
+            responder: None,
             stamp,
             request: Some(request),
             answer: None,
-            is_copy: false,
+            is_duplicate: false,
             continues_session,
             vote,
             connection,
         };
         let mut delivery = self.network.transmit(self.now, node, target);
-        let reach = self.reach(target, &to.endpoint);
-        if reach != Reach::Node {
+        let reach = self.connect_outcome(target, &to.endpoint);
+        if reach != ConnectOutcome::Node {
             let token = self.network.open(exchange);
-            if let (Reach::Refused, Delivery::Arrives(at)) = (reach, delivery) {
+            if let (ConnectOutcome::Refused, Delivery::Arrives(at)) = (reach, delivery) {
                 let event = Event::Broken(token, RequestFailure::Refused);
                 self.queue.push(at, event);
             }
@@ -82,16 +82,16 @@ impl World {
         if let Delivery::Arrives(at) = &mut delivery
             && continues_session
         {
-            *at = self.network.in_order(node, target, *at);
+            *at = self.network.ordered_request_arrival(node, target, *at);
         }
         let again = match delivery {
             Delivery::Arrives(at) if continues_session => self.network.copy_of_session(at),
-            Delivery::Arrives(at) => self.network.copy(at),
+            Delivery::Arrives(at) => self.network.maybe_duplicate(at),
             _ => None,
         };
         if let Some(again) = again {
             let mut copy = Exchange {
-                is_copy: true,
+                is_duplicate: true,
                 ..exchange.clone()
             };
             if let Some(Request::Fetch(fetch)) = &mut copy.request {
@@ -130,7 +130,7 @@ impl World {
                 // The cost of the check is proportional to the length of the log.
                 let long = end.0.unsigned_abs().max(LONG_LOG);
                 if self.rng.chance(IMAGES_PER_MILLE) && self.rng.below(long) < LONG_LOG {
-                    self.check_image(node, end, epoch)?;
+                    self.check_crash_image(node, end, epoch)?;
                 }
                 Ok(())
             }
@@ -140,7 +140,7 @@ impl World {
 
     /// Recovers a copy of the disk without its unflushed data, and checks that the log reaches
     /// `acknowledged`.
-    fn check_image(
+    fn check_crash_image(
         &mut self,
         node: usize,
         acknowledged: Offset,
@@ -148,7 +148,7 @@ impl World {
     ) -> Result<(), Violation> {
         self.stats.images_opened += 1;
         let image = self.nodes[node].disk.durable_only();
-        if let Some(flipped) = &self.nodes[node].flipped {
+        if let Some(flipped) = &self.nodes[node].injected_corruption {
             flipped.undo_on(&image);
         }
         // Only the contents matter here, so a full disk must not fail the recovery.
@@ -213,7 +213,7 @@ impl World {
         if let Response::FetchSnapshot(answer) = &mut response {
             answer.bytes = records.len() as u64;
         }
-        exchange.answering = Some(process);
+        exchange.responder = Some(process);
         exchange.stamp = stamp;
         let bytes = records.len() as u64;
         let is_throttled = self.network.rate(self.now, node, from).is_some();
@@ -223,7 +223,7 @@ impl World {
         match self.network.transmit_back(self.now, node, from) {
             Delivery::Arrives(at) => {
                 let at = if continues_session {
-                    self.network.in_order_back(node, from, at)
+                    self.network.ordered_response_arrival(node, from, at)
                 } else {
                     at
                 };
@@ -283,7 +283,7 @@ impl World {
         };
         let node = exchange.from;
         if exchange.answer.is_some() && exchange.from_incarnation == self.nodes[node].incarnation {
-            if let Some(at) = self.network.copy(self.now) {
+            if let Some(at) = self.network.maybe_duplicate(self.now) {
                 self.stats.copies += 1;
                 let incarnation = Some(exchange.from_incarnation);
                 let input = Input::Answer(exchange.clone());
@@ -304,8 +304,8 @@ impl World {
         let Some(exchange) = self.network.close(token) else {
             return;
         };
-        self.network.renew(exchange.from, exchange.to);
-        self.forget_at(exchange.to, exchange.to_incarnation, token);
+        self.network.reconnect(exchange.from, exchange.to);
+        self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
         if exchange.from_incarnation == self.nodes[exchange.from].incarnation {
             let (from, id) = (exchange.addressed, exchange.id);
             self.deliver(exchange.from, Input::Failed { from, id, failure });
@@ -313,7 +313,12 @@ impl World {
     }
 
     /// Notifies the receiver of a request that the sender has abandoned it.
-    pub(crate) fn forget_at(&mut self, node: usize, incarnation: Option<u64>, token: ExchangeId) {
+    pub(crate) fn notify_abandoned(
+        &mut self,
+        node: usize,
+        incarnation: Option<u64>,
+        token: ExchangeId,
+    ) {
         if incarnation.is_some() {
             let at = self.now + self.network.delay();
             let input = Input::Forget { token };

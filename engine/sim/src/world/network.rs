@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub(crate) type ExchangeId = u64;
 
 /// An id that matches no exchange, so a response to it is discarded.
-pub(crate) const NOBODY: ExchangeId = 0;
+pub(crate) const NO_EXCHANGE: ExchangeId = 0;
 
 /// One request and its response, on one connection.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub(crate) struct Exchange {
     /// The identity of the requesting process.
     pub(crate) sender: Option<Arc<Introduction>>,
     /// The identity of the responding process.
-    pub(crate) answering: Option<Arc<Introduction>>,
+    pub(crate) responder: Option<Arc<Introduction>>,
     /// The stamp attached to the request, later replaced by the response's stamp.
     pub(crate) stamp: Option<Stamp>,
     /// The request, while it is in flight.
@@ -46,7 +46,7 @@ pub(crate) struct Exchange {
     /// The response and its records, once the receiver has sent them.
     pub(crate) answer: Option<(Response, Bytes)>,
     /// Whether the request is a duplicate, as if from an abandoned connection.
-    pub(crate) is_copy: bool,
+    pub(crate) is_duplicate: bool,
     /// Whether the request continues a pipelined Fetch session on the same connection.
     pub(crate) continues_session: bool,
     /// The epoch and the candidate of a vote request. `None` for pre-votes and other requests.
@@ -70,7 +70,7 @@ struct Link {
 const SLOW_FACTOR: u64 = 100;
 
 /// The maximum extra delay of a duplicated session message.
-const VERY_LATE: Nanos = 5 * S;
+const DUPLICATE_DELAY_MAX: Nanos = 5 * S;
 
 /// The links between nodes and the requests in flight on them.
 #[derive(Debug)]
@@ -87,7 +87,7 @@ pub(crate) struct Network {
     /// re-established. Indexed by requester and then receiver.
     is_half_open: Vec<Vec<bool>>,
     /// How often each connection has been re-established, indexed by requester and then receiver.
-    made: Vec<Vec<u64>>,
+    reconnect_counts: Vec<Vec<u64>>,
     /// The arrival times of the latest session request and response on each connection, indexed by
     /// requester and then receiver.
     last_in_order: Vec<Vec<[Nanos; 2]>>,
@@ -95,7 +95,7 @@ pub(crate) struct Network {
     next: ExchangeId,
 }
 
-fn behind(last: &mut Nanos, at: Nanos) -> Nanos {
+fn next_arrival_after(last: &mut Nanos, at: Nanos) -> Nanos {
     *last = at.max(*last + 1);
     *last
 }
@@ -128,10 +128,10 @@ impl Network {
             is_calm: false,
             links: vec![vec![Link::default(); nodes]; nodes],
             is_half_open: vec![vec![false; nodes]; nodes],
-            made: vec![vec![0; nodes]; nodes],
+            reconnect_counts: vec![vec![0; nodes]; nodes],
             last_in_order: vec![vec![[0; 2]; nodes]; nodes],
             exchanges: BTreeMap::new(),
-            next: NOBODY + 1,
+            next: NO_EXCHANGE + 1,
         }
     }
 
@@ -168,32 +168,42 @@ impl Network {
 
     /// Returns the arrival time of a session request: `at`, or later if it would overtake an
     /// earlier request.
-    pub(crate) fn in_order(&mut self, requester: usize, asked: usize, at: Nanos) -> Nanos {
-        behind(&mut self.last_in_order[requester][asked][0], at)
+    pub(crate) fn ordered_request_arrival(
+        &mut self,
+        requester: usize,
+        asked: usize,
+        at: Nanos,
+    ) -> Nanos {
+        next_arrival_after(&mut self.last_in_order[requester][asked][0], at)
     }
 
     /// Returns the arrival time of a session response: `at`, or later if it would overtake an
     /// earlier response.
-    pub(crate) fn in_order_back(&mut self, asked: usize, requester: usize, at: Nanos) -> Nanos {
-        behind(&mut self.last_in_order[requester][asked][1], at)
+    pub(crate) fn ordered_response_arrival(
+        &mut self,
+        asked: usize,
+        requester: usize,
+        at: Nanos,
+    ) -> Nanos {
+        next_arrival_after(&mut self.last_in_order[requester][asked][1], at)
     }
 
     /// Randomly decides to duplicate a message that arrives at `at`, and returns the duplicate's
     /// arrival time.
-    pub(crate) fn copy(&mut self, at: Nanos) -> Option<Nanos> {
+    pub(crate) fn maybe_duplicate(&mut self, at: Nanos) -> Option<Nanos> {
         let is_copied = !self.is_calm && self.rng.chance(self.copies_per_mille);
         is_copied.then(|| at + self.delay() * self.rng.below(SLOW_FACTOR))
     }
 
-    /// Like [`Self::copy`], but the duplicate may be seconds late. By then the sender may have a
-    /// new disk, and the message from its ended session must have no effect.
+    /// Like [`Self::maybe_duplicate`], but the duplicate may be seconds late. By then the sender
+    /// may have a new disk, and the message from its ended session must have no effect.
     pub(crate) fn copy_of_session(&mut self, at: Nanos) -> Option<Nanos> {
-        let again = self.copy(at)?;
+        let again = self.maybe_duplicate(at)?;
         let is_very_late = self.rng.chance(500);
         Some(
             again
                 + if is_very_late {
-                    self.rng.below(VERY_LATE)
+                    self.rng.below(DUPLICATE_DELAY_MAX)
                 } else {
                     0
                 },
@@ -250,19 +260,19 @@ impl Network {
     }
 
     /// Re-enables random latency spikes, connection breaks and duplicates.
-    pub(crate) fn disturb(&mut self) {
+    pub(crate) fn enable_random_faults(&mut self) {
         self.is_calm = false;
     }
 
     /// Returns the id of the current connection from `requester` to `asked`. The id changes
     /// whenever a request fails or is abandoned.
     pub(crate) fn connection(&self, requester: usize, asked: usize, addressed: NodeId) -> u64 {
-        self.made[requester][asked] * 2 + u64::from(addressed < 0)
+        self.reconnect_counts[requester][asked] * 2 + u64::from(addressed < 0)
     }
 
     /// Makes the next request from `requester` to `asked` use a new connection.
-    pub(crate) fn renew(&mut self, requester: usize, asked: usize) {
-        self.made[requester][asked] += 1;
+    pub(crate) fn reconnect(&mut self, requester: usize, asked: usize) {
+        self.reconnect_counts[requester][asked] += 1;
     }
 
     /// Registers an in-flight exchange and returns its id.
@@ -294,31 +304,34 @@ impl Network {
         if addressed >= 0 {
             self.last_in_order[requester][asked] = [0; 2];
         }
-        let ids = self.ids_where(|e| e.from == requester && e.addressed == addressed && !e.is_copy);
+        let ids =
+            self.ids_where(|e| e.from == requester && e.addressed == addressed && !e.is_duplicate);
         if ids.is_empty() {
             return Vec::new();
         }
         self.is_half_open[requester][asked] = false;
-        self.renew(requester, asked);
+        self.reconnect(requester, asked);
         let dropped: Vec<_> = ids.into_iter().filter(|_| self.rng.chance(500)).collect();
         self.take(dropped)
     }
 
     /// Removes and returns the pending requests that `node` has sent, and renews its outgoing
     /// connections.
-    pub(crate) fn take_asked_by(&mut self, node: usize) -> Vec<(ExchangeId, Box<Exchange>)> {
-        self.made[node].iter_mut().for_each(|made| *made += 1);
-        let ids = self.ids_where(|exchange| exchange.from == node && !exchange.is_copy);
+    pub(crate) fn take_sent_by(&mut self, node: usize) -> Vec<(ExchangeId, Box<Exchange>)> {
+        self.reconnect_counts[node]
+            .iter_mut()
+            .for_each(|made| *made += 1);
+        let ids = self.ids_where(|exchange| exchange.from == node && !exchange.is_duplicate);
         self.take(ids)
     }
 
     /// Returns the requests that `node` has received but not yet answered.
-    pub(crate) fn taken_by(&self, node: usize) -> Vec<ExchangeId> {
+    pub(crate) fn unanswered_by(&self, node: usize) -> Vec<ExchangeId> {
         self.ids_where(|e| e.to == node && e.to_incarnation.is_some() && e.answer.is_none())
     }
 
     /// Returns whether `to` has received a request from `from` that is still pending.
-    pub(crate) fn is_taken(&self, from: usize, to: usize) -> bool {
+    pub(crate) fn has_pending_request(&self, from: usize, to: usize) -> bool {
         let is_it = |e: &Exchange| (e.from, e.to) == (from, to) && e.to_incarnation.is_some();
         !self.ids_where(is_it).is_empty()
     }
@@ -367,10 +380,10 @@ mod tests {
             id: RequestId(1),
             sender: None,
             stamp: None,
-            answering: None,
+            responder: None,
             request: None,
             answer: None,
-            is_copy: false,
+            is_duplicate: false,
             continues_session: false,
             vote: None,
             connection: 0,

@@ -66,7 +66,7 @@ pub(crate) struct PendingFetch {
     pub(crate) reader: usize,
     pub(crate) from: Offset,
     /// The end offset that clients had seen committed when the request arrived.
-    pub(crate) known: Offset,
+    pub(crate) observed_commit_end: Offset,
 }
 
 /// A simulated node, which may be running or stopped.
@@ -104,9 +104,9 @@ pub(crate) struct Node {
     /// The time until which the node's disk is slow.
     pub(crate) slow_until: Nanos,
     /// The time by which the I/O started during a disk slowdown completes.
-    pub(crate) slow_ends: Nanos,
+    pub(crate) slow_io_ends_at: Nanos,
     /// The corruption injected into the node's disk, if any.
-    pub(crate) flipped: Option<Flipped>,
+    pub(crate) injected_corruption: Option<BitFlip>,
     pub(crate) clocks: Clocks,
 }
 
@@ -144,12 +144,12 @@ pub(crate) struct Running {
     pub(crate) flushing: Option<Box<GroupInFlight>>,
     pub(crate) background: Background,
     /// The unanswered Produce requests, by batch id.
-    pub(crate) asked: BTreeMap<OpId, PendingProduce>,
+    pub(crate) pending_produces: BTreeMap<OpId, PendingProduce>,
     /// The unanswered consumer Fetches, by request number.
     pub(crate) reads: BTreeMap<u64, PendingFetch>,
     /// The unanswered ListOffsets requests, each with the end offset that clients had seen when it
     /// was sent.
-    pub(crate) latest: BTreeMap<u64, Offset>,
+    pub(crate) pending_list_offsets: BTreeMap<u64, Offset>,
     /// The unanswered operator requests, by request number.
     pub(crate) changes: BTreeMap<u64, Change>,
     /// The time at which to retry I/O that failed because the disk was full.
@@ -191,16 +191,16 @@ pub(crate) struct Background {
     pub(crate) result: Option<Input>,
     /// Data flushed to a segment whose file name is not yet durable, so that a crash can still lose
     /// it.
-    pub(crate) unnamed: Option<Vec<u8>>,
+    pub(crate) awaiting_segment_rename: Option<Vec<u8>>,
     /// Whether a segment roll has failed, so that the new segment's name will never be durable.
-    pub(crate) has_naming_failed: bool,
+    pub(crate) has_roll_failed: bool,
 }
 
 impl Background {
     /// Returns whether the file name of the newest segment is not yet durable.
-    pub(crate) fn is_naming(&self) -> bool {
+    pub(crate) fn is_rename_pending(&self) -> bool {
         let mut tasks = self.current.iter().chain(&self.tasks);
-        self.has_naming_failed
+        self.has_roll_failed
             || tasks.any(|task| matches!(task, Task::Storage(job) if job.name() == ROLL))
     }
 
@@ -351,7 +351,7 @@ impl StartError {
 }
 
 /// The election state and log that a node recovered at startup.
-pub(crate) struct Found {
+pub(crate) struct RecoveredState {
     pub(crate) election: ElectionState,
     pub(crate) log: LogCopy,
 }
@@ -360,7 +360,7 @@ impl Node {
     pub(crate) fn new(node_config: NodeConfig, disk: SimDisk, clocks: Clocks) -> Self {
         Self {
             id: node_config.replica.id,
-            process: Arc::new(node_config.introduction(0)),
+            process: Arc::new(node_config.process_identity(0)),
             address: node_config.endpoint.clone(),
             advertises_wrongly: false,
             outage: None,
@@ -376,8 +376,8 @@ impl Node {
             lost_directory: DirectoryId::UNDEFINED,
             paused_until: 0,
             slow_until: 0,
-            slow_ends: 0,
-            flipped: None,
+            slow_io_ends_at: 0,
+            injected_corruption: None,
             clocks,
         }
     }
@@ -411,15 +411,15 @@ impl Node {
         seed: u64,
         known: LogCopy,
         committed: &LogCopy,
-    ) -> Result<Found, StartError> {
+    ) -> Result<RecoveredState, StartError> {
         let opened = self.open(scenario)?;
         let (log, election) = (self.read_log(&opened.0, known, committed)?, opened.1);
         self.run(now, scenario, seed, opened)?;
-        Ok(Found { election, log })
+        Ok(RecoveredState { election, log })
     }
 
     /// Starts the node from its disk without reading its log back for the checkers.
-    pub(crate) fn start_unread(
+    pub(crate) fn start_without_read_back(
         &mut self,
         now: Nanos,
         scenario: &Scenario,
@@ -501,7 +501,7 @@ impl Node {
             }
             Err(error) => return Err(self.refused(&error)),
         };
-        let mut process = node_config.introduction(start_id(disk_id, seed));
+        let mut process = node_config.process_identity(start_id(disk_id, seed));
         let mut state = StoredState {
             start_epoch: Some(start_epoch),
             voters: records,
@@ -511,7 +511,7 @@ impl Node {
         match self.older_release {
             None => {
                 state.history = Some((history, log_version, seed));
-                state.founding = scenario.founding();
+                state.founding = scenario.bootstrap_rule();
                 state.name = self.node_config.name;
                 state.notices_silence = scenario.notices_silence();
                 let first = quorate_storage::read_first_batch(&self.disk, &index);
@@ -520,7 +520,7 @@ impl Node {
             Some(version) => {
                 // One start id in 65,536 matches a disk id by chance, a limit that docs/repair.md
                 // describes.
-                process = node_config.introduction(seed | 1 << 63);
+                process = node_config.process_identity(seed | 1 << 63);
                 (process.kraft_version, process.loads_snapshots) = (version.into(), version > 0);
             }
         }
@@ -656,23 +656,23 @@ impl Running {
             group: None,
             flushing: None,
             background: Background::default(),
-            asked: BTreeMap::new(),
+            pending_produces: BTreeMap::new(),
             reads: BTreeMap::new(),
-            latest: BTreeMap::new(),
+            pending_list_offsets: BTreeMap::new(),
             changes: BTreeMap::new(),
             full_disk_retry_at: None,
         }
     }
 
     /// Returns whether the node has neither failed nor finished shutting down.
-    pub(crate) fn goes_on(&self) -> bool {
+    pub(crate) fn keeps_running(&self) -> bool {
         !matches!(self.member.stage(), Stage::Failed | Stage::Done)
     }
 }
 
 /// A bit flip that was injected into a file.
 #[derive(Clone, Debug)]
-pub(crate) struct Flipped {
+pub(crate) struct BitFlip {
     pub(crate) path: PathBuf,
     pub(crate) position: usize,
     /// The checksum of the whole file after the flip.

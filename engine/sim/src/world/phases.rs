@@ -12,7 +12,7 @@ use crate::checkers::{LogCopy, Violation};
 use crate::clients::workload::Idempotent;
 use crate::faults::plan::Phase;
 use crate::scenario::{COMMITS_PER_S_MIN, LEADER_CHANGES_MIN};
-use crate::trace::Who;
+use crate::trace::EventSource;
 use crate::world::disk::cut_power;
 use crate::world::node::{Loss, Node};
 use crate::world::queue::{MS, Nanos, S};
@@ -62,7 +62,7 @@ impl World {
 
     pub(crate) fn heal(&mut self) {
         self.trace
-            .note(self.now, Who::World, "everything heals", 0, 0);
+            .note(self.now, EventSource::World, "everything heals", 0, 0);
         self.phase = Phase::Recovering { since: self.now };
         (0..self.scenario.nodes()).for_each(|node| self.install_new_release(node));
         self.end_transient_faults();
@@ -75,9 +75,9 @@ impl World {
             Phase::Recovering { since } => {
                 let now = self.now;
                 if self
-                    .own_nodes()
+                    .legitimate_nodes()
                     .iter()
-                    .all(|node| is_back(node) && node.slow_ends <= now)
+                    .all(|node| is_up_or_awaiting_disk(node) && node.slow_io_ends_at <= now)
                 {
                     let acknowledged = self.stats.acknowledged;
                     self.phase = Phase::Healed {
@@ -99,9 +99,10 @@ impl World {
                         && self.is_established()
                         && self.are_voters_settled()
                         && !self.has_damaged_snapshot()
-                        && !self.own_nodes().iter().any(waits_for_room) =>
+                        && !self.legitimate_nodes().iter().any(waits_for_space) =>
                 {
-                    self.trace.note(self.now, Who::World, "all is well", 0, 0);
+                    self.trace
+                        .note(self.now, EventSource::World, "all is well", 0, 0);
                     self.phase = Phase::Calm {
                         since: self.now,
                         epoch,
@@ -133,7 +134,7 @@ impl World {
                 epoch,
                 is_preferred: true,
             } if !self.is_preferred_waiting() && !self.has_just_found_damage() => {
-                self.watch_calm(since, epoch)?
+                self.check_stable_phase(since, epoch)?
             }
             Phase::Calm { since, .. } => {
                 let epoch = self.epoch_of_leader().unwrap_or_default();
@@ -142,7 +143,7 @@ impl World {
                     epoch,
                     is_preferred: self.is_preferred_leading(),
                 };
-                self.watch_calm(since, self.newest_epoch())?;
+                self.check_stable_phase(since, self.newest_epoch())?;
             }
             Phase::Settling { since } => {
                 if self.is_settled() {
@@ -165,7 +166,7 @@ impl World {
 
     /// Checks that the epoch is stable, and stops the producers once the run is long enough and has
     /// enough commits.
-    fn watch_calm(&mut self, since: Nanos, epoch: Epoch) -> Result<(), Violation> {
+    fn check_stable_phase(&mut self, since: Nanos, epoch: Epoch) -> Result<(), Violation> {
         let to = self.newest_epoch();
         if to > epoch {
             return Err(Violation::Restless { from: epoch, to });
@@ -176,7 +177,7 @@ impl World {
         // is a sole node with corruption, which cannot repair it and so cannot build its key index.
         let lacks_keys = self.program.is_none()
             && self.scenario.ends_at >= 60 * S
-            && !matches!(self.own_nodes(), [only] if only.is_damaged())
+            && !matches!(self.legitimate_nodes(), [only] if only.is_damaged())
             && self.stats.conditions_failed.min(self.stats.conditions_met) == 0;
         let is_idle =
             self.scenario.ends_at > 0 && (self.stats.acknowledged < commits_wanted || lacks_keys);
@@ -187,7 +188,7 @@ impl World {
             return Ok(());
         }
         if self
-            .own_nodes()
+            .legitimate_nodes()
             .iter()
             .any(|node| node.loss != Loss::Nothing)
         {
@@ -201,11 +202,13 @@ impl World {
     }
 
     fn has_damaged_snapshot(&self) -> bool {
-        self.own_nodes().iter().any(Node::has_damaged_snapshot)
+        self.legitimate_nodes()
+            .iter()
+            .any(Node::has_damaged_snapshot)
     }
 
     fn newest_epoch(&self) -> Epoch {
-        let epochs = self.own_nodes().iter().filter_map(epoch_of);
+        let epochs = self.legitimate_nodes().iter().filter_map(epoch_of);
         epochs.max().unwrap_or_default()
     }
 
@@ -240,7 +243,7 @@ impl World {
         };
         let voters = self.voters_of_leader();
         let mut voters = self
-            .own_nodes()
+            .legitimate_nodes()
             .iter()
             .filter(|node| voters.contains(&node.id));
         // A removed voter may have campaigned alone, and is ahead until the leader starts a newer
@@ -275,7 +278,7 @@ impl World {
     }
 
     pub(crate) fn describe_nodes(&self) -> String {
-        let nodes: Vec<String> = self.own_nodes().iter().map(describe).collect();
+        let nodes: Vec<String> = self.legitimate_nodes().iter().map(describe).collect();
         nodes.join("; ")
     }
 
@@ -285,9 +288,9 @@ impl World {
         let end = self.checkers.committed.log().end();
         self.leader().is_some()
             && self.are_states_settled()
-            && self.clients.iter().all(|client| client.waits_for.is_none())
+            && self.clients.iter().all(|client| client.in_flight.is_none())
             && self.idempotent.iter().all(Idempotent::is_idle)
-            && self.own_nodes().iter().all(|node| {
+            && self.legitimate_nodes().iter().all(|node| {
                 let running = node.running.as_ref();
                 running.is_some_and(|running| {
                     let raft = running.member.replica.raft();
@@ -311,7 +314,7 @@ impl World {
         checkers.keys.on_final(
             checkers.committed.log(),
             &checkers.states,
-            checkers.kept.removable(),
+            checkers.retention_checker.removable(),
         )?;
         for node in 0..self.scenario.nodes() {
             let running = self.nodes[node].running.as_ref();
@@ -359,12 +362,12 @@ impl World {
 }
 
 /// Returns whether a node is either up or waiting for a replacement disk.
-fn is_back(node: &Node) -> bool {
+fn is_up_or_awaiting_disk(node: &Node) -> bool {
     node.is_up() || node.loss == Loss::Disk
 }
 
 /// Returns whether a node's log writer is still waiting for free disk space.
-fn waits_for_room(node: &Node) -> bool {
+fn waits_for_space(node: &Node) -> bool {
     let running = node.running.as_ref();
     running.is_some_and(|running| running.writer.waits_for_room())
 }

@@ -22,7 +22,7 @@ pub struct Queue<E> {
     heap: BinaryHeap<Reverse<(Nanos, u64, usize)>>,
     events: Vec<Option<E>>,
     free: Vec<usize>,
-    made: u64,
+    pushed_count: u64,
 }
 
 impl<E> Queue<E> {
@@ -33,7 +33,7 @@ impl<E> Queue<E> {
             heap: BinaryHeap::new(),
             events: Vec::new(),
             free: Vec::new(),
-            made: 0,
+            pushed_count: 0,
         }
     }
 
@@ -44,8 +44,8 @@ impl<E> Queue<E> {
             self.events.len() - 1
         });
         self.events[place] = Some(event);
-        self.heap.push(Reverse((at, self.made, place)));
-        self.made += 1;
+        self.heap.push(Reverse((at, self.pushed_count, place)));
+        self.pushed_count += 1;
     }
 
     /// Returns the time of the next event.

@@ -9,7 +9,7 @@ use crate::clients::produce_request::{PRODUCE_VERSION, produce_request};
 use crate::clients::slow_reader::SLOW_READER;
 use crate::clients::workload::{FetchOutcome, ProduceOutcome, Produced};
 use crate::mutant::Mutant;
-use crate::trace::Who;
+use crate::trace::EventSource;
 use crate::world::World;
 use crate::world::node::{PendingFetch, PendingProduce, Running};
 use crate::world::setup::{TOPIC_ID, id_of, origin};
@@ -104,7 +104,7 @@ impl World {
             self.refuse(op, asked, ProduceOutcome::Again);
             return Ok(());
         }
-        running.asked.insert(op, asked);
+        running.pending_produces.insert(op, asked);
         if op.0 % 8 == 4 {
             self.step_keys(node, running);
         }
@@ -135,7 +135,7 @@ impl World {
     ) -> Result<(), Violation> {
         let is_appended = running.member.replica.raft().log_end_offset() > end;
         let log = self.checkers.logs[node].appended();
-        let Some(asked) = running.asked.get(&op).copied() else {
+        let Some(asked) = running.pending_produces.get(&op).copied() else {
             return Ok(());
         };
         let base = match self.scenario.mutant {
@@ -146,7 +146,7 @@ impl World {
         if base.is_none() {
             return Ok(());
         }
-        running.asked.remove(&op);
+        running.pending_produces.remove(&op);
         self.acknowledge(op, asked, base)
     }
 
@@ -167,7 +167,7 @@ impl World {
         let reading = PendingFetch {
             reader,
             from,
-            known: self.checkers.reads.known(),
+            observed_commit_end: self.checkers.reads.known(),
         };
         running.reads.insert(request_id, reading);
         let now = self.nodes[node].clocks(self.now);
@@ -181,7 +181,7 @@ impl World {
 
     /// Returns the memory budget for read responses in one iteration. It is occasionally zero, as
     /// if other clients had left their responses unread.
-    pub(crate) fn some_room(&mut self) -> AnswerRoom {
+    pub(crate) fn random_response_budget(&mut self) -> AnswerRoom {
         let bytes = if self.rng.chance(2) { 0 } else { usize::MAX };
         AnswerRoom {
             plenty: bytes,
@@ -192,7 +192,7 @@ impl World {
     /// Drops the pending request of a client that has disconnected.
     pub(crate) fn hang_up(running: &mut Running, lane: Lane, number: u64) {
         match lane {
-            PRODUCERS => drop(running.asked.remove(&OpId(number))),
+            PRODUCERS => drop(running.pending_produces.remove(&OpId(number))),
             OPERATOR => drop(running.changes.remove(&number)),
             _ => drop(running.reads.remove(&number)),
         }
@@ -242,7 +242,7 @@ impl World {
         op: OpId,
         response: &ProduceResponse,
     ) -> Result<(), Violation> {
-        let Some(asked) = running.asked.remove(&op) else {
+        let Some(asked) = running.pending_produces.remove(&op) else {
             return Ok(());
         };
         let answer = &response.responses[0].partition_responses[0];
@@ -310,18 +310,18 @@ impl World {
         let offset = base.or_else(|| committed.offset_of(asked.content));
         let offset = offset.ok_or(Violation::AcknowledgedNowhere { op })?;
         let what = "learns that its batch is committed at {a}";
-        let (who, number) = (Who::Client(asked.client), offset.0.unsigned_abs());
+        let (who, number) = (EventSource::Client(asked.client), offset.0.unsigned_abs());
         self.trace.note(self.now, who, what, number, op.0);
         self.checkers
             .acknowledged
             .on_acknowledged(op, asked.content, offset, committed)?;
-        self.on_known(offset, Offset(offset.0 + i64::from(asked.records)));
+        self.on_commit_observed(offset, Offset(offset.0 + i64::from(asked.records)));
         self.notify_client(asked.client, op, ProduceOutcome::Committed);
         Ok(())
     }
 
     /// Records that a client has seen the committed batch at `base..end`.
-    pub(crate) fn on_known(&mut self, base: Offset, end: Offset) {
+    pub(crate) fn on_commit_observed(&mut self, base: Offset, end: Offset) {
         self.checkers.history.on_known(self.now, base);
         self.checkers.reads.on_known(end);
     }
@@ -345,7 +345,7 @@ impl World {
                 let records = answer.records.concat().into();
                 match answer.records.is_empty() {
                     true => self.notify_reader(reader, request_id, FetchOutcome::Nothing),
-                    false => self.show(node, (reader, request_id), from, &records)?,
+                    false => self.deliver_records(node, (reader, request_id), from, &records)?,
                 }
                 return match is_slow {
                     true => self.maybe_finish_pass(answer.high_watermark),
@@ -366,7 +366,7 @@ impl World {
             ErrorCode::OFFSET_NOT_AVAILABLE
             | ErrorCode::KAFKA_STORAGE_ERROR
             | ErrorCode::UNKNOWN_SERVER_ERROR => FetchOutcome::Nothing,
-            ErrorCode::CORRUPT_MESSAGE if self.nodes[node].flipped.is_some() => {
+            ErrorCode::CORRUPT_MESSAGE if self.nodes[node].injected_corruption.is_some() => {
                 FetchOutcome::Nothing
             }
             error => {
@@ -388,13 +388,13 @@ impl World {
         response: &FetchPartitionResponse,
     ) -> Result<(), Violation> {
         let end = response.high_watermark;
-        if end >= reading.known || !self.do_leases_hold() {
+        if end >= reading.observed_commit_end || !self.do_leases_hold() {
             return Ok(());
         }
         Err(Violation::StaleEnd {
             node: id_of(node),
             end,
-            known: reading.known,
+            known: reading.observed_commit_end,
         })
     }
 }

@@ -203,7 +203,7 @@ impl NodeConfig {
     }
 
     /// Returns the identity that a process with the start id `start` presents to its peers.
-    pub(crate) fn introduction(&self, start: u64) -> Introduction {
+    pub(crate) fn process_identity(&self, start: u64) -> Introduction {
         Introduction {
             client_endpoint: None,
             kraft_version: 1,

@@ -14,7 +14,7 @@ use quorate_storage::{Disk, Outline, SnapshotInfo, SnapshotPlan, SnapshotRead};
 
 /// Returns whether rerunning `plan` from the log itself, without the cached outline, yields a
 /// different file than `made`.
-fn differs_when_read(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
+fn differs_without_outline(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
     let (copy, path) = (disk.duplicate(), made.path(&log_dir()));
     let plan = plan.with_outline(&Outline::new(Offset(i64::MAX), 0));
     // Errors do not count, because the disk may fail and the log may be damaged.
@@ -47,7 +47,7 @@ impl World {
         if let (Some(plan), SnapshotDone::Made(Ok(Some(made)))) = (again, &done)
             && !made.info.has_records()
             && made.info.made_ms() == Some(plan.made_ms())
-            && differs_when_read(disk, *plan, &made.info)
+            && differs_without_outline(disk, *plan, &made.info)
         {
             return Err(Violation::ProducersDiffer { node: id_of(node) });
         }
@@ -77,7 +77,7 @@ impl World {
             if is_made {
                 self.stats.snapshots += 1;
                 // The node's log may have grown since the last commit.
-                self.follow_policy(node);
+                self.advance_retention_checker(node);
                 let disk = &self.nodes[node].disk;
                 let bytes = disk.content(&info.path(&log_dir())).unwrap_or_default();
                 let states = &mut self.checkers.states;
@@ -88,7 +88,7 @@ impl World {
             }
             let states = &self.checkers.states;
             states.check_producers(id_of(node), info.id.offset, &whole.producers)?;
-            let (kept, end) = (&self.checkers.kept, info.id.offset);
+            let (kept, end) = (&self.checkers.retention_checker, info.id.offset);
             let expired = kept.on_snapshot(id_of(node), end, end);
             // A snapshot without records may also be the compacted form of control records.
             if info.has_records() || expired.is_err() {

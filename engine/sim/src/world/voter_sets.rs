@@ -34,14 +34,14 @@ impl VoterSets {
     }
 
     /// Forgets the voter sets that a node has truncated from its log.
-    pub(crate) fn on_cut(&mut self, node: usize, end: Offset) {
+    pub(crate) fn on_truncated(&mut self, node: usize, end: Offset) {
         if let Some(sets) = self.by_log.get_mut(&node) {
             sets.retain(|(base, _)| *base < end);
         }
     }
 
     /// Rebuilds a node's list of voter sets from its recovered or replaced log.
-    pub(crate) fn on_found(&mut self, node: usize, entries: &[Entry]) {
+    pub(crate) fn on_log_recovered(&mut self, node: usize, entries: &[Entry]) {
         let control = entries.iter().filter(|entry| entry.is_control);
         let named = control.filter(|entry| self.by_content.contains_key(&entry.content));
         let sets = named.map(|entry| (entry.base, entry.content)).collect();

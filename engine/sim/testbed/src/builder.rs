@@ -310,7 +310,7 @@ impl VotersBuilder {
             id,
             settings,
             config,
-            other: other.map(|(_, make)| Arc::clone(make)),
+            custom_command: other.map(|(_, make)| Arc::clone(make)),
             started_ms: 0,
         })
     }

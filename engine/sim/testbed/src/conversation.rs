@@ -32,7 +32,7 @@ pub(crate) struct Conversation {
 }
 
 /// The frame decoder for one direction of a connection.
-pub(crate) struct Ear {
+pub(crate) struct FrameDecoder {
     conversation: Arc<Conversation>,
     hears_responses: bool,
     frames: FrameReader,
@@ -40,14 +40,18 @@ pub(crate) struct Ear {
 
 impl Conversation {
     /// Creates the request decoder and the response decoder of a connection, in that order.
-    pub(crate) fn between(requester: NodeId, asked: NodeId, witness: Arc<dyn Witness>) -> [Ear; 2] {
+    pub(crate) fn between(
+        requester: NodeId,
+        asked: NodeId,
+        witness: Arc<dyn Witness>,
+    ) -> [FrameDecoder; 2] {
         let conversation = Arc::new(Self {
             requester,
             asked,
             witness,
             open: Mutex::default(),
         });
-        [false, true].map(|hears_responses| Ear {
+        [false, true].map(|hears_responses| FrameDecoder {
             conversation: Arc::clone(&conversation),
             hears_responses,
             frames: FrameReader::new(FRAME_BYTES_MAX),
@@ -89,9 +93,9 @@ impl Conversation {
     }
 }
 
-impl Ear {
+impl FrameDecoder {
     /// Buffers `bytes` and reports every complete message to the witness.
-    pub(crate) fn hear(&mut self, bytes: &[u8]) {
+    pub(crate) fn decode(&mut self, bytes: &[u8]) {
         self.frames.received(bytes);
         let conversation = &self.conversation;
         let (from, to) = match self.hears_responses {

@@ -34,7 +34,7 @@ const BLOCKS: u16 = 60;
 const NODES_MAX: u16 = 20;
 
 /// The polling interval while waiting for a free share of the machine.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Clusters spend most of their time waiting, so several of them can share a CPU.
 const CLUSTERS_PER_CPU: usize = 3;
@@ -61,7 +61,7 @@ impl MachineLock {
         if let Some(files) = HELD.with_borrow(Weak::upgrade) {
             return Ok(Self { _files: files });
         }
-        let _next = Self::come_next()?;
+        let _next = Self::take_queue_lock()?;
         let machine = lock_file("machine")?;
         machine.lock_shared()?;
         let shares = CLUSTERS_PER_CPU * available_parallelism().map_or(1, NonZero::get);
@@ -72,7 +72,7 @@ impl MachineLock {
                     return Ok(Self::hold(vec![machine, file]));
                 }
             }
-            sleep(LOOK_AGAIN);
+            sleep(POLL_INTERVAL);
         }
     }
 
@@ -81,7 +81,7 @@ impl MachineLock {
     /// # Errors
     /// Returns an error if the lock files cannot be created in the temporary directory.
     pub fn acquire_alone() -> io::Result<Self> {
-        let _next = Self::come_next()?;
+        let _next = Self::take_queue_lock()?;
         let machine = lock_file("machine")?;
         machine.lock()?;
         Ok(Self::hold(vec![machine]))
@@ -95,7 +95,7 @@ impl MachineLock {
 
     /// Takes the lock that blocks later callers while this one waits. Without it, shared locks
     /// could starve a test that needs the machine exclusively.
-    fn come_next() -> io::Result<File> {
+    fn take_queue_lock() -> io::Result<File> {
         let next = lock_file("machine-next")?;
         next.lock()?;
         Ok(next)

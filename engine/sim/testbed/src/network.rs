@@ -8,7 +8,7 @@
 //! the data is held back until the link heals. A lost packet appears as a retransmission delay.
 //! Bytes on one connection always arrive in order.
 
-use crate::conversation::{Conversation, Ear, Witness};
+use crate::conversation::{Conversation, FrameDecoder, Witness};
 use quorate_raft::NodeId;
 use rustix::net::sockopt::set_socket_recv_buffer_size;
 use rustix::net::{listen, shutdown};
@@ -29,22 +29,22 @@ use std::time::{Duration, Instant};
 const CLIENT_ID_AT: usize = 12;
 
 /// The prefix of a voter's client id, which is followed by its node id.
-const PEER_NAME: &str = "raft-client-";
+const CLIENT_ID_PREFIX: &str = "raft-client-";
 
 /// The placeholder node id for an endpoint that is not a voter.
-const NOBODY: NodeId = -1;
+const NOT_A_VOTER: NodeId = -1;
 
 /// The length of the accept queue of a reopened port.
 const BACKLOG: i32 = 128;
 
 /// The number of chunks forwarded per second on a bandwidth-limited link.
-const THIN_STEPS_PER_S: usize = 100;
+const THROTTLED_CHUNKS_PER_S: usize = 100;
 
 /// The socket receive buffer size on a bandwidth-limited link.
-const THIN_BUFFER_BYTES: usize = 32 * 1024;
+const THROTTLED_BUFFER_BYTES: usize = 32 * 1024;
 
 /// The simulated TCP retransmission timeout for a lost packet.
-const RESENT_AFTER: Duration = Duration::from_millis(200);
+const RETRANSMIT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The faults injected into one direction of the link between two voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,10 +63,10 @@ pub struct Way {
 impl Way {
     /// Returns how many bytes to read at once, up to `most`. A bandwidth-limited link uses small
     /// reads so that data arrives steadily.
-    fn room(&self, most: usize) -> usize {
+    fn read_size(&self, most: usize) -> usize {
         match self.bytes_per_s {
             0 => most,
-            rate => (rate as usize / THIN_STEPS_PER_S).clamp(1, most),
+            rate => (rate as usize / THROTTLED_CHUNKS_PER_S).clamp(1, most),
         }
     }
 }
@@ -106,7 +106,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     /// Link faults, keyed by sender and receiver. Links without an entry are healthy.
-    ways: HashMap<(NodeId, NodeId), Way>,
+    link_faults: HashMap<(NodeId, NodeId), Way>,
     /// Voters whose ports refuse connections.
     closed: Vec<NodeId>,
     /// The listening socket of each relay, with the voter that it forwards to.
@@ -114,12 +114,14 @@ struct State {
     /// The node ids and the two sockets of each relayed connection, keyed by connection number.
     connections: HashMap<u64, ([NodeId; 2], [TcpStream; 2])>,
     /// The number of connections made so far, used to number them.
-    made: u64,
+    connection_count: u64,
 }
 
 impl State {
     fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
-        self.ways.get(&(from, to)).is_some_and(|way| way.is_cut)
+        self.link_faults
+            .get(&(from, to))
+            .is_some_and(|way| way.is_cut)
     }
 
     /// Starts or stops listening on the ports of `voter`, according to `closed`. Shutting down a
@@ -175,8 +177,8 @@ impl Network {
     pub fn delayed_port(target: u16, delay: Duration) -> io::Result<u16> {
         let network = Self::default();
         network.set_way(
-            NOBODY,
-            NOBODY,
+            NOT_A_VOTER,
+            NOT_A_VOTER,
             Way {
                 delay,
                 ..Way::default()
@@ -187,7 +189,7 @@ impl Network {
             for (from, to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
                 to.set_nodelay(true)?;
                 let shared = Arc::clone(&network.0);
-                thread::spawn(move || shared.pass_on(from, to, [NOBODY; 2], None));
+                thread::spawn(move || shared.forward(from, to, [NOT_A_VOTER; 2], None));
             }
             io::Result::Ok(())
         };
@@ -201,7 +203,7 @@ impl Network {
     /// Sets the faults for traffic from voter `from` to voter `to`.
     pub fn set_way(&self, from: NodeId, to: NodeId, way: Way) {
         self.0.update(|state| {
-            state.ways.insert((from, to), way);
+            state.link_faults.insert((from, to), way);
         });
     }
 
@@ -219,7 +221,7 @@ impl Network {
 
     /// Removes the faults from all links.
     pub fn heal(&self) {
-        self.0.update(|state| state.ways.clear());
+        self.0.update(|state| state.link_faults.clear());
     }
 
     /// Shuts down all relayed connections to and from `voter`. Both ends see the connection close.
@@ -285,12 +287,12 @@ impl Shared {
         let mut first = vec![0; 4096];
         let count = requester.read(&mut first)?;
         first.truncate(count);
-        let peer = peer_of(&first).unwrap_or(NOBODY);
-        let ears = self.witness.clone().filter(|_| peer != NOBODY);
+        let peer = peer_of(&first).unwrap_or(NOT_A_VOTER);
+        let ears = self.witness.clone().filter(|_| peer != NOT_A_VOTER);
         let ears = ears.map(|witness| Conversation::between(peer, voter, witness));
         let [mut to_requests, to_answers] = ears.map_or([None, None], |ears| ears.map(Some));
         if let Some(ear) = &mut to_requests {
-            ear.hear(&first);
+            ear.decode(&first);
         }
         // A connection that is not forwarded yet ends when its port closes, as in a real backlog.
         self.wait_while(|state| state.is_cut(peer, voter) && !state.closed.contains(&voter));
@@ -306,8 +308,8 @@ impl Shared {
         let (back, responses) = (listener.try_clone()?, requester.try_clone()?);
         let shared = Arc::clone(self);
         let answering =
-            thread::spawn(move || shared.pass_on(back, responses, [voter, peer], to_answers));
-        self.pass_on(requester, listener, ends, to_requests);
+            thread::spawn(move || shared.forward(back, responses, [voter, peer], to_answers));
+        self.forward(requester, listener, ends, to_requests);
         let _ = answering.join();
         self.state().connections.remove(&number);
         Ok(())
@@ -315,15 +317,15 @@ impl Shared {
 
     fn remember(&self, ends: [NodeId; 2], streams: [TcpStream; 2]) -> u64 {
         let mut state = self.state();
-        state.made += 1;
-        let number = state.made;
+        state.connection_count += 1;
+        let number = state.connection_count;
         state.connections.insert(number, (ends, streams));
         number
     }
 
     fn way(&self, from: NodeId, to: NodeId) -> Way {
         self.state()
-            .ways
+            .link_faults
             .get(&(from, to))
             .copied()
             .unwrap_or_default()
@@ -339,7 +341,7 @@ impl Shared {
         let way = self.way(from, to);
         if way.bytes_per_s > 0 {
             // If this fails, the link only accepts a larger initial burst.
-            let _ = set_socket_recv_buffer_size(stream, THIN_BUFFER_BYTES);
+            let _ = set_socket_recv_buffer_size(stream, THROTTLED_BUFFER_BYTES);
             thread::sleep(Duration::from_secs(1) * count as u32 / way.bytes_per_s);
         }
     }
@@ -349,37 +351,37 @@ impl Shared {
         let way = self.way(from, to);
         let number = self.packets.fetch_add(1, Ordering::Relaxed);
         match way.loses_one_of > 0 && number.is_multiple_of(way.loses_one_of) {
-            true => way.delay + RESENT_AFTER,
+            true => way.delay + RETRANSMIT_TIMEOUT,
             false => way.delay,
         }
     }
 
     /// Forwards bytes in one direction until either end closes. A delivery thread is started only
     /// once a packet must be delayed, because it costs an extra wake-up per packet.
-    fn pass_on(
+    fn forward(
         self: &Arc<Self>,
         mut from: TcpStream,
         mut to: TcpStream,
         [sender, receiver]: [NodeId; 2],
-        mut ear: Option<Ear>,
+        mut ear: Option<FrameDecoder>,
     ) {
-        let mut late: Option<Late> = None;
+        let mut late: Option<DelayQueue> = None;
         let mut bytes = vec![0; 64 * 1024];
         loop {
-            let room = self.way(sender, receiver).room(bytes.len());
+            let room = self.way(sender, receiver).read_size(bytes.len());
             let Ok(count @ 1..) = from.read(&mut bytes[..room]) else {
                 break;
             };
             self.take_time(sender, receiver, count, &from);
             if let Some(ear) = &mut ear {
-                ear.hear(&bytes[..count]);
+                ear.decode(&bytes[..count]);
             }
             let delay = self.delay(sender, receiver);
             if late.is_none() && !delay.is_zero() {
-                late = Late::start(self, &to, [sender, receiver]).ok();
+                late = DelayQueue::start(self, &to, [sender, receiver]).ok();
             }
             let is_passed = match &late {
-                Some(late) => late.pass(&bytes[..count], delay),
+                Some(late) => late.enqueue(&bytes[..count], delay),
                 None => {
                     self.wait_while_cut(sender, receiver);
                     to.write_all(&bytes[..count]).is_ok()
@@ -401,12 +403,12 @@ impl Shared {
 
 /// A queue and a thread that deliver delayed packets in order. Several packets can be in flight, so
 /// their delays do not add up.
-struct Late {
+struct DelayQueue {
     packets: Sender<(Instant, Vec<u8>)>,
     deliverer: JoinHandle<io::Result<()>>,
 }
 
-impl Late {
+impl DelayQueue {
     fn start(shared: &Arc<Shared>, to: &TcpStream, ends: [NodeId; 2]) -> io::Result<Self> {
         let (packets, received) = channel::<(Instant, Vec<u8>)>();
         let (shared, mut to) = (Arc::clone(shared), to.try_clone()?);
@@ -424,7 +426,7 @@ impl Late {
     }
 
     /// Queues `bytes` for delivery after `delay`. Returns `false` if the receiver has closed.
-    fn pass(&self, bytes: &[u8], delay: Duration) -> bool {
+    fn enqueue(&self, bytes: &[u8], delay: Duration) -> bool {
         let packet = (Instant::now() + delay, bytes.to_vec());
         self.packets.send(packet).is_ok()
     }
@@ -443,7 +445,7 @@ fn peer_of(request: &[u8]) -> Option<NodeId> {
     let length = usize::from(u16::from_be_bytes([length[0], length[1]]));
     let name = request.get(CLIENT_ID_AT + 2..CLIENT_ID_AT + 2 + length)?;
     let name = std::str::from_utf8(name).ok()?;
-    name.strip_prefix(PEER_NAME)?.parse().ok()
+    name.strip_prefix(CLIENT_ID_PREFIX)?.parse().ok()
 }
 
 #[cfg(test)]
@@ -527,10 +529,10 @@ mod tests {
         let delay = Duration::from_secs(3600);
         let (packets, received) = channel();
         let deliverer = thread::spawn(|| Ok(()));
-        let late = Late { packets, deliverer };
+        let late = DelayQueue { packets, deliverer };
         for byte in 1..=3 {
             let before = Instant::now();
-            assert!(late.pass(&[byte], delay));
+            assert!(late.enqueue(&[byte], delay));
             let (due, bytes) = received.recv().unwrap();
             assert!((before + delay..=Instant::now() + delay).contains(&due));
             assert_eq!(bytes, [byte]);

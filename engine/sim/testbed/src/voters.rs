@@ -33,7 +33,7 @@ pub(crate) struct Node {
     pub(crate) settings: Settings,
     pub(crate) config: PathBuf,
     /// The command to run instead of the binary under test, if any.
-    pub(crate) other: Option<MakeCommand>,
+    pub(crate) custom_command: Option<MakeCommand>,
     /// The time of the node's latest start, in milliseconds since the Unix epoch.
     pub(crate) started_ms: i64,
 }
@@ -74,7 +74,11 @@ impl Voters {
             command.arg(&node.config).stdout(Stdio::null());
             command.stderr(Stdio::piped()).spawn()
         };
-        let ours = self.kind.nodes.iter().filter(|node| node.other.is_none());
+        let ours = self
+            .kind
+            .nodes
+            .iter()
+            .filter(|node| node.custom_command.is_none());
         let formats = ours.map(format).collect::<io::Result<Vec<_>>>()?;
         for format in formats {
             expect_success(&format.wait_with_output()?)?;
@@ -216,7 +220,7 @@ impl Voters {
     #[must_use]
     pub fn node_command(&self, id: NodeId) -> Command {
         let config = self.config(id);
-        if let Some(make) = &self.node(id).other {
+        if let Some(make) = &self.node(id).custom_command {
             return make(config);
         }
         let config = config.to_string_lossy();
@@ -252,7 +256,7 @@ impl Voters {
     /// Sets the binary that a node runs from its next start, for example to test another release.
     pub fn set_program(&mut self, id: NodeId, program: &Path) {
         let program = program.to_owned();
-        self.node_mut(id).other = Some(Arc::new(move |config| {
+        self.node_mut(id).custom_command = Some(Arc::new(move |config| {
             let mut command = Command::new(&program);
             command.args(["server", "--config"]).arg(config);
             command
@@ -266,7 +270,7 @@ impl Voters {
     /// Returns an error with the tail of every log if a node exits or no leader is elected.
     pub fn start_all(&mut self) -> Result<(), Box<dyn Error>> {
         let ids: Vec<_> = self.ids().collect();
-        let is_new = |node: &Node| node.other.is_none() && !self.was_started(node.id);
+        let is_new = |node: &Node| node.custom_command.is_none() && !self.was_started(node.id);
         let bootstraps = self.kind.setup != Setup::AnyRelease && self.kind.nodes.iter().all(is_new);
         // The lowest id may request votes immediately, so it starts last.
         for id in ids.iter().rev() {

@@ -22,7 +22,7 @@ fn seeds_do_enough_and_break_no_promise() {
     let mut totals = Stats::default();
     let mut all_holds = HoldStats::default();
     for seed in 0..SEEDS_MAX {
-        if seed >= SEEDS && all_holds.faults > 0 && unreached(&totals).is_empty() {
+        if seed >= SEEDS && all_holds.faults > 0 && zero_counters(&totals).is_empty() {
             break;
         }
         let (outcome, holds) = run_holding(Scenario::of(seed), Holding::On, false);
@@ -55,11 +55,11 @@ fn seeds_do_enough_and_break_no_promise() {
         "{all_holds}"
     );
     assert!(all_holds.faults > 0, "{all_holds}");
-    assert_eq!(unreached(&totals), [""; 0], "{totals}");
+    assert_eq!(zero_counters(&totals), [""; 0], "{totals}");
 }
 
 /// Returns the labels of the counters that are still zero, except for known rare events.
-fn unreached(totals: &Stats) -> Vec<&'static str> {
+fn zero_counters(totals: &Stats) -> Vec<&'static str> {
     // These need more seeds.
     let rare = [
         "batches refused by full disks",

@@ -2,7 +2,7 @@
 //! completes once its effect is visible on this node.
 
 use super::context::{Context, HOLD_MS};
-use super::tasks::{DESCRIBE_PEERS, RAISE_VERSION, REFUSED, SAVE_STATES, UNKNOWN_TASK};
+use super::tasks::{DESCRIBE_PEERS, RAISE_VERSION, REFUSED_ERROR_CODE, SAVE_STATES, UNKNOWN_TASK};
 use crate::call::Admin as Call;
 use crate::error::Error;
 use crate::peer::Peer;
@@ -10,7 +10,7 @@ use quorate_raft::{Instant, Offset};
 use quorate_wire::propose::{AdminTask, ProposeResponse};
 
 /// Delay before an administrative request is sent to the leader again.
-const AGAIN_MS: u64 = 100;
+const RETRY_DELAY_MS: u64 = 100;
 const NO_SNAPSHOT: &str = "the state machine has no snapshot. Implement StateMachine::snapshot";
 
 enum Stage {
@@ -32,7 +32,7 @@ struct Open {
     last_error: Option<String>,
     /// The number of times this call was sent to the leader without being rejected. Each such
     /// attempt may have appended a record.
-    unrefused: u32,
+    unrejected_attempts: u32,
     /// The number of snapshots that had already failed when the call was made. Only later failures
     /// fail the call.
     earlier_failures: u64,
@@ -42,7 +42,7 @@ impl Open {
     fn fail(&self, cause: String, stopped: Option<&Error>) {
         let is_raise = matches!(self.call, Call::RaiseVersion(..));
         self.call.caller().fail(match stopped {
-            _ if is_raise && self.unrefused > 0 => Error::Unknown(cause),
+            _ if is_raise && self.unrejected_attempts > 0 => Error::Unknown(cause),
             Some(stopped) => stopped.clone(),
             None if is_raise => Error::NotCommitted(cause),
             None => Error::Unavailable(cause),
@@ -75,7 +75,7 @@ impl Admin {
             deadline,
             stage: Stage::Due(now),
             last_error: None,
-            unrefused: 0,
+            unrejected_attempts: 0,
             earlier_failures: cx.replica.snapshot_failures().count,
         });
     }
@@ -99,7 +99,7 @@ impl Admin {
         let open = self.0.iter_mut().find(is_due)?;
         let id = cx.out.next_id();
         open.stage = Stage::Sent(id, now.plus_ms(2 * HOLD_MS));
-        open.unrefused += 1;
+        open.unrejected_attempts += 1;
         let (kind, version) = match open.call {
             Call::RaiseVersion(version, _) => (RAISE_VERSION, version),
             Call::Snapshot(_) => (SAVE_STATES, 0),
@@ -126,11 +126,11 @@ impl Admin {
     pub(super) fn on_response(&mut self, now: Instant, id: u64, response: Option<ProposeResponse>) {
         let place = self.place_of(id).expect("the response is awaited");
         let open = &mut self.0[place];
-        open.stage = Stage::Due(now.plus_ms(AGAIN_MS));
+        open.stage = Stage::Due(now.plus_ms(RETRY_DELAY_MS));
         let Some(mut response) = response else {
             return;
         };
-        open.unrefused -= u32::from(response.results.is_empty());
+        open.unrejected_attempts -= u32::from(response.results.is_empty());
         match (response.results.pop(), &open.call) {
             (Some(result), Call::Peers(caller)) => {
                 caller.finish(Ok(result.peers.iter().map(Peer::of).collect()));
@@ -138,7 +138,7 @@ impl Admin {
             (Some(result), _) => {
                 (open.stage, open.last_error) = (Stage::Appended(result.end), None)
             }
-            (None, _) if response.error_code == REFUSED => {
+            (None, _) if response.error_code == REFUSED_ERROR_CODE => {
                 open.fail(response.error_message.unwrap_or_default(), None);
             }
             (None, _) if response.error_code.is_none() => open.fail(UNKNOWN_TASK.to_owned(), None),
@@ -190,11 +190,11 @@ impl Admin {
         }
     }
 
-    /// Asserts that `unrefused` is nonzero for every call that is in flight or appended. Otherwise
-    /// a call whose record is in the log could wrongly return `Error::NotCommitted`.
+    /// Asserts that `unrejected_attempts` is nonzero for every call that is in flight or appended.
+    /// Otherwise a call whose record is in the log could wrongly return `Error::NotCommitted`.
     pub(super) fn check_invariants(&self) {
         for open in &self.0 {
-            assert!(matches!(open.stage, Stage::Due(_)) || open.unrefused > 0);
+            assert!(matches!(open.stage, Stage::Due(_)) || open.unrejected_attempts > 0);
         }
     }
 }

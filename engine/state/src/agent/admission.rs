@@ -21,7 +21,7 @@ use std::collections::VecDeque;
 /// Time that a committed proposal may stay unapplied before `apply` is considered the bottleneck.
 const APPLY_IS_LIMIT_MS: u64 = 200;
 /// The number of nodes assumed to propose at this node's rate when estimating the apply backlog.
-const SHARING_NODES: u64 = 3;
+const ASSUMED_PROPOSER_COUNT: u64 = 3;
 const TOO_SLOW: &str = "the state machine applies commands more slowly than they arrive. Lower \
                         the proposal rate, or make apply faster";
 
@@ -46,7 +46,7 @@ struct Waiting {
     /// The time from which the proposal is rejected if the state machine is overloaded. It lies
     /// halfway through the proposal's timeout, which leaves the other half for committing and
     /// applying.
-    gives_up_at: Instant,
+    overload_deadline: Instant,
 }
 
 /// How far this node and the other voters have applied the log. Flow control uses this to decide
@@ -57,7 +57,7 @@ pub(super) struct ApplyProgress {
     /// further than this offset.
     pub majority_applied: Option<Offset>,
     /// The offset up to which batches have been queued for the local state machine.
-    pub fed: Offset,
+    pub queued_end: Offset,
 }
 
 #[derive(Default)]
@@ -86,17 +86,17 @@ impl Admission {
         versions: &Versions,
         reads: &mut Reads,
     ) {
-        if let Some(error) = open.fence(Leadership::of(cx.raft())) {
+        if let Some(error) = open.fencing_error(Leadership::of(cx.raft())) {
             return open.caller.fail(error);
         }
         let oldest = cx.setup.spec.oldest_version.unwrap_or(1);
         let check = match needs_version > versions.active.max(oldest) {
-            true => VersionCheck::Round(reads.take(None)),
+            true => VersionCheck::Round(reads.enqueue(None)),
             false => VersionCheck::Needless,
         };
         let now = cx.now.instant;
         self.waiting.push_back(Waiting {
-            gives_up_at: Instant(now.0 + (open.deadline.0 - now.0) / 2),
+            overload_deadline: Instant(now.0 + (open.deadline.0 - now.0) / 2),
             needs_version: needs_version.max(oldest),
             check,
             open,
@@ -116,7 +116,7 @@ impl Admission {
         self.window.advance(now, applied.min(own.applied));
         (self.retry_at, self.awaits_majority) = (None, false);
         let apply_ns = cx.progress.apply_ns();
-        let base = window::base(apply_ns);
+        let base = window::base_window(apply_ns);
         while let Some(first) = self.waiting.front_mut() {
             // A proposal sent too late would time out with an unknown outcome. Other nodes add to
             // the backlog too.
@@ -126,19 +126,20 @@ impl Admission {
                 .open
                 .deadline
                 .min(self.stops_at.unwrap_or(Instant(u64::MAX)));
-            let is_in_time = own.lag_ms + SHARING_NODES * work_ms <= deadline.ms_since(now);
+            let is_in_time =
+                own.lag_ms + ASSUMED_PROPOSER_COUNT * work_ms <= deadline.ms_since(now);
             let refusal = if first.needs_version > versions.active.max(1) {
-                let Some(refusal) = first.refuse_version(versions, reads, states.fed) else {
+                let Some(refusal) = first.refuse_version(versions, reads, states.queued_end) else {
                     return;
                 };
                 Some(refusal)
-            } else if is_in_time && self.window.has_room(base, proposals.len()) {
+            } else if is_in_time && self.window.has_capacity(base, proposals.len()) {
                 None
             } else {
                 let oldest = self.window.oldest();
                 let waited_ms = oldest.map_or(0, |(_, at)| now.ms_since(at));
                 let is_slow = !is_in_time || waited_ms >= APPLY_IS_LIMIT_MS;
-                if !is_slow || now < first.gives_up_at {
+                if !is_slow || now < first.overload_deadline {
                     self.retry_at = oldest.map(|_| now.plus_ms((waited_ms / 32).clamp(1, 20)));
                     self.awaits_majority = oldest.is_some_and(|(end, _)| end <= own.applied);
                     return;
@@ -156,7 +157,7 @@ impl Admission {
     /// Fails the proposals whose `only_in_epoch` is an epoch that this node no longer leads.
     pub(super) fn on_leader_change(&mut self, view: Leadership) {
         self.waiting.retain(|Waiting { open, .. }| {
-            let fence = open.fence(view);
+            let fence = open.fencing_error(view);
             fence.map(|error| open.caller.fail(error)).is_none()
         });
     }
@@ -181,7 +182,7 @@ impl Waiting {
             self.check = VersionCheck::Log(reads.end_of(number)?);
         }
         let has_log = matches!(self.check, VersionCheck::Log(end) if end <= fed);
-        let active = versions.exact()?;
+        let active = versions.known_queued_version()?;
         (has_log && active < self.needs_version).then_some(Error::NeedsVersion {
             needed: self.needs_version,
             active,

@@ -14,7 +14,7 @@ const READ_BYTES: usize = 1024 * 1024;
 /// Maximum number of concurrent FetchState requests. Each backup sends one at a time.
 const OPEN_MAX: usize = 4;
 /// How long the log is retained for a backup after each of its requests.
-const KEEP_MS: u64 = 10_000;
+const LOG_RETENTION_MS: u64 = 10_000;
 
 #[derive(Default)]
 pub(super) struct Backups {
@@ -24,15 +24,15 @@ pub(super) struct Backups {
     /// The number of responses served from memory in this iteration, which the memory budget does
     /// not reflect yet.
     served: usize,
-    holds: Holds,
+    holds: RetentionHolds,
 }
 
 /// The log offsets that running backups still need, each with the time at which its retention
 /// expires. Entries ascend in both offset and time.
 #[derive(Default)]
-struct Holds(VecDeque<(Offset, Instant)>);
+struct RetentionHolds(VecDeque<(Offset, Instant)>);
 
-impl Holds {
+impl RetentionHolds {
     fn lowest(&self, now: Instant) -> Option<Offset> {
         let first = self.0.partition_point(|(_, until)| *until <= now);
         self.0.get(first).map(|(from, _)| *from)
@@ -41,7 +41,7 @@ impl Holds {
     fn add(&mut self, now: Instant, from: Offset) {
         while self.0.pop_front_if(|(_, until)| *until <= now).is_some() {}
         while self.0.pop_back_if(|(other, _)| *other >= from).is_some() {}
-        self.0.push_back((from, now.plus_ms(KEEP_MS)));
+        self.0.push_back((from, now.plus_ms(LOG_RETENTION_MS)));
     }
 }
 
@@ -52,7 +52,7 @@ impl Backups {
     }
 
     /// Handles a FetchState request. `has_room` says whether response memory is available.
-    pub(super) fn take(
+    pub(super) fn handle_fetch_state(
         &mut self,
         cx: &mut Context,
         to: Requester,
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn a_backup_that_goes_on_holds_the_log_at_each_moment() {
-        let (mut holds, at) = (Holds::default(), |ms| Instant(0).plus_ms(ms));
+        let (mut holds, at) = (RetentionHolds::default(), |ms| Instant(0).plus_ms(ms));
         for step in 0..20_u64 {
             let (ms, next) = (step * 3_000, Offset(step.cast_signed() * 100));
             holds.add(at(ms), next);
@@ -184,6 +184,6 @@ mod tests {
             let lowest = holds.lowest(at(ms + 2_999));
             assert!(lowest.is_some_and(|lowest| lowest <= next), "{step}");
         }
-        assert_eq!(holds.lowest(at(57_001 + KEEP_MS)), None);
+        assert_eq!(holds.lowest(at(57_001 + LOG_RETENTION_MS)), None);
     }
 }

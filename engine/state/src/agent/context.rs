@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering;
 
 /// The start of the request id range reserved for the agent. The node's other requests use lower
 /// ids.
-pub(super) const FIRST_ID: u64 = 1 << 62;
+pub(super) const FIRST_REQUEST_ID: u64 = 1 << 62;
 /// How long a leader holds a request while it waits for a majority.
 pub(super) const HOLD_MS: u64 = 2_000;
 /// The default delay before a retry.
@@ -61,7 +61,7 @@ impl Outbox {
 
     pub(super) fn next_id(&mut self) -> u64 {
         self.sent += 1;
-        FIRST_ID + self.sent
+        FIRST_REQUEST_ID + self.sent
     }
 
     pub(super) fn respond(&mut self, (lane, origin): Requester, response: impl Into<ApiResponse>) {
@@ -146,11 +146,11 @@ impl Context<'_> {
         self.out.ordered_bytes - self.progress.done_bytes.load(Ordering::Acquire)
     }
 
-    pub(super) fn applier_has_room(&self) -> bool {
+    pub(super) fn applier_has_capacity(&self) -> bool {
         self.backlog() < WINDOW_BYTES
     }
 
-    pub(super) fn disk_has_room(&self) -> bool {
+    pub(super) fn disk_has_space(&self) -> bool {
         self.replica.unflushed_bytes() <= self.setup.limits.unflushed_bytes_max
     }
 

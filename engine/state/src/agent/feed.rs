@@ -7,7 +7,7 @@
 
 use super::context::{Context, RETRY_MS};
 use super::proposals::Proposals;
-use super::reads::Running;
+use super::reads::RunningCalls;
 use super::versions::Versions;
 use super::window::Window;
 use crate::order::Step;
@@ -23,9 +23,9 @@ const READ_BYTES: usize = 512 * 1024;
 const FAILED_MS: u64 = 250;
 
 /// The components that are notified of each committed batch.
-pub(super) struct Listeners<'a> {
+pub(super) struct CommitListeners<'a> {
     pub proposals: &'a mut Proposals,
-    pub running: &'a mut Running,
+    pub running: &'a mut RunningCalls,
     pub window: &'a mut Window,
     pub versions: &'a mut Versions,
 }
@@ -90,7 +90,7 @@ impl Feed {
     }
 
     /// Queues committed batches for the state machine until there are no more or the queue is full.
-    pub(super) fn advance(&mut self, cx: &mut Context, listeners: &mut Listeners) {
+    pub(super) fn advance(&mut self, cx: &mut Context, listeners: &mut CommitListeners) {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         if !self.has_begun && !self.is_loading() {
             // A state machine with its own storage resumes from the log, which is cheaper than a
@@ -109,7 +109,7 @@ impl Feed {
             && self.reading.is_none()
             && self.retry_at.is_none()
             && !self.is_loading()
-            && cx.applier_has_room()
+            && cx.applier_has_capacity()
         {
             match cx
                 .replica
@@ -162,9 +162,9 @@ impl Feed {
         self.is_loading()
     }
 
-    fn order(&mut self, cx: &mut Context, mut batches: Bytes, listeners: &mut Listeners) {
+    fn order(&mut self, cx: &mut Context, mut batches: Bytes, listeners: &mut CommitListeners) {
         assert!(!self.is_loading(), "batches wait for the snapshot load");
-        let Listeners {
+        let CommitListeners {
             proposals,
             running,
             window,
@@ -188,11 +188,11 @@ impl Feed {
             if header.is_control()
                 && let Some(machine) = LoggedMachine::in_batch(&batch)
             {
-                versions.on_fed(machine.lowest_version);
+                versions.on_version_queued(machine.lowest_version);
             }
             cx.out.order(Step::Apply(batch, caller));
             if is_check {
-                versions.order_save(cx);
+                versions.request_snapshot(cx);
             }
         }
     }

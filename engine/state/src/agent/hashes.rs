@@ -42,7 +42,7 @@ struct SelfCheck {
     first_at: Option<Instant>,
     is_complete: bool,
     /// When the snapshot in progress was requested.
-    ordered_at: Option<Instant>,
+    requested_at: Option<Instant>,
     failures: u32,
 }
 
@@ -51,7 +51,7 @@ struct Vote {
     hash: i64,
     /// Whether the voter's hash is reliable evidence that the local state has diverged. The local
     /// node shuts down only if a majority of the voters provides such evidence.
-    is_witness: bool,
+    is_reliable_evidence: bool,
     /// Whether the voter computed its state itself since the voters' hashes last agreed, rather
     /// than loading it from a snapshot. Only such voters count toward clearing a divergence alarm.
     is_independent: bool,
@@ -60,19 +60,19 @@ struct Vote {
 #[derive(Default)]
 pub(super) struct Hashes {
     /// This node's recent state hashes, in strictly ascending offset order.
-    own: Vec<StateHash>,
+    own_hashes: Vec<StateHash>,
     /// Captured states that the replica has not finished writing and hashing.
-    awaited: Vec<Arc<StateSave>>,
+    pending_saves: Vec<Arc<StateSave>>,
     loaded: Offset,
     /// Whether the loaded snapshot came without a state hash. This is taken to mean that it is a
     /// restored backup, from which all nodes start.
     is_from_backup: bool,
     /// The last offset at which a majority had the same hash as this node.
-    pub checked: Offset,
+    pub last_confirmed_offset: Offset,
     /// The last offset at which the voters' state hashes ruled out a divergence. This is stricter
-    /// than `checked`, which it never exceeds: for example, no voter may have reported a different
-    /// hash.
-    agreed: Offset,
+    /// than `last_confirmed_offset`, which it never exceeds: for example, no voter may have
+    /// reported a different hash.
+    last_agreed_offset: Offset,
     /// The latest offset at which a voter's state hash differed from this node's, or `None` if no
     /// divergence alarm is active.
     pub differs_at: Option<Offset>,
@@ -82,7 +82,7 @@ pub(super) struct Hashes {
     self_check: Option<SelfCheck>,
     /// The offset up to which a state hash mismatch does not shut this node down, because the node
     /// could not show that its own snapshots are deterministic.
-    excused: Offset,
+    mismatch_tolerated_until: Offset,
 }
 
 impl Hashes {
@@ -102,24 +102,24 @@ impl Hashes {
     }
 
     pub(super) fn is_saving(&self) -> bool {
-        !self.awaited.is_empty()
+        !self.pending_saves.is_empty()
     }
 
     pub(super) fn on_view(&mut self, view: Arc<StateSave>) {
-        self.awaited.push(view);
+        self.pending_saves.push(view);
     }
 
     /// Resets the hash history after a snapshot has replaced the state.
     pub(super) fn on_loaded(&mut self, end: Offset, hash: Option<StateHash>) {
         (self.loaded, self.is_from_backup) = (end, hash.is_none());
-        self.awaited.clear();
-        self.own = Vec::from_iter(hash);
+        self.pending_saves.clear();
+        self.own_hashes = Vec::from_iter(hash);
         self.self_check = None;
     }
 
     /// Clears the divergence alarm at the operator's request.
-    pub(super) fn dismiss(&mut self) {
-        let last = self.own.last().map(|last| last.end);
+    pub(super) fn dismiss_alarm(&mut self) {
+        let last = self.own_hashes.last().map(|last| last.end);
         self.dismissed = last.max(self.differs_at.take()).unwrap_or_default();
     }
 
@@ -131,12 +131,12 @@ impl Hashes {
         let mut is_new = false;
         // The replica drops its reference when the snapshot is written, fails or is superseded.
         let is_dropped = |view: &Arc<StateSave>| Arc::strong_count(view) == 1;
-        while let Some(place) = self.awaited.iter().position(is_dropped) {
-            let view = self.awaited.remove(place);
+        while let Some(place) = self.pending_saves.iter().position(is_dropped) {
+            let view = self.pending_saves.remove(place);
             let (end, version) = (view.state.end, view.state.version);
             let hash = view.digest().map(|digest| hash_of(end, version, digest));
             if end == fed {
-                self.on_save_at_rest(now, hash.is_some());
+                self.on_self_check_snapshot(now, hash.is_some());
             }
             is_new |= hash.is_some_and(|hash| self.add(hash));
         }
@@ -146,7 +146,7 @@ impl Hashes {
     /// Records the hash of a local snapshot. Returns whether its offset is higher than that of all
     /// earlier hashes.
     fn add(&mut self, hash: StateHash) -> bool {
-        match self.own.last().filter(|last| last.end >= hash.end) {
+        match self.own_hashes.last().filter(|last| last.end >= hash.end) {
             Some(last) if (last.end, last.version) == (hash.end, hash.version) && *last != hash => {
                 tracing::error!(
                     offset = %hash.end,
@@ -154,15 +154,15 @@ impl Hashes {
                      StateMachine::snapshot must be deterministic, so check it for HashMap \
                      iteration, clocks and random numbers"
                 );
-                (self.excused, self.self_check) = (Offset(i64::MAX), None);
+                (self.mismatch_tolerated_until, self.self_check) = (Offset(i64::MAX), None);
                 false
             }
             Some(_) => false,
             None => {
-                if self.own.len() == HASHES_MAX {
-                    self.own.remove(0);
+                if self.own_hashes.len() == HASHES_MAX {
+                    self.own_hashes.remove(0);
                 }
-                self.own.push(hash);
+                self.own_hashes.push(hash);
                 true
             }
         }
@@ -173,11 +173,11 @@ impl Hashes {
     ///
     /// `has_hash` says whether the snapshot succeeded. The test completes once the successful
     /// snapshots span `SELF_CHECK_MS`, and is abandoned after too many failures.
-    pub(super) fn on_save_at_rest(&mut self, now: Instant, has_hash: bool) {
+    pub(super) fn on_self_check_snapshot(&mut self, now: Instant, has_hash: bool) {
         let Some(check) = &mut self.self_check else {
             return;
         };
-        let ordered_at = check.ordered_at.take();
+        let ordered_at = check.requested_at.take();
         if has_hash {
             let first_at = *check.first_at.get_or_insert(now);
             let is_late = |at: Instant| at >= first_at.plus_ms(SELF_CHECK_MS);
@@ -185,7 +185,7 @@ impl Hashes {
         } else if check.failures < FAILURES_MAX {
             check.failures += 1;
         } else {
-            self.excused = check.differs_at;
+            self.mismatch_tolerated_until = check.differs_at;
             self.self_check = None;
         }
     }
@@ -202,8 +202,8 @@ impl Hashes {
                  \"Replicas that differ\" in docs/state-machines.md",
                 check.differs_at
             )),
-            Some(check) if check.ordered_at.is_none() => {
-                check.ordered_at = Some(now);
+            Some(check) if check.requested_at.is_none() => {
+                check.requested_at = Some(now);
                 Ok(true)
             }
             _ => Ok(false),
@@ -215,7 +215,7 @@ impl Hashes {
     pub(super) fn report(&self) -> NodeState {
         NodeState {
             loaded: self.loaded,
-            hashes: self.own.clone(),
+            hashes: self.own_hashes.clone(),
             ..NodeState::default()
         }
     }
@@ -226,26 +226,35 @@ impl Hashes {
     /// `voters` is the size of the voter set, and `program` is the local `StateMachine::VERSION`.
     pub(super) fn compare(&mut self, program: u16, voters: usize, states: &[NodeState]) {
         let (majority, alarm_before) = (voters / 2 + 1, self.differs_at);
-        for place in self.own.partition_point(|own| own.end < self.agreed)..self.own.len() {
-            let own = self.own[place].clone();
+        for place in self
+            .own_hashes
+            .partition_point(|own| own.end < self.last_agreed_offset)
+            ..self.own_hashes.len()
+        {
+            let own = self.own_hashes[place].clone();
             let votes = states
                 .iter()
                 .filter_map(|state| self.vote(&own, program, state));
             let (equal, others): (Vec<_>, Vec<_>) = votes.partition(|vote| vote.hash == own.hash);
-            let witnesses = || others.iter().filter(|vote| vote.is_witness);
+            let witnesses = || others.iter().filter(|vote| vote.is_reliable_evidence);
             let has_majority =
                 |one: &Vote| witnesses().filter(|other| other.hash == one.hash).count() >= majority;
-            if own.end > self.checked.max(self.excused) && witnesses().any(has_majority) {
+            if own.end
+                > self
+                    .last_confirmed_offset
+                    .max(self.mismatch_tolerated_until)
+                && witnesses().any(has_majority)
+            {
                 self.self_check.get_or_insert(SelfCheck {
                     differs_at: own.end,
                     first_at: None,
                     is_complete: false,
-                    ordered_at: None,
+                    requested_at: None,
                     failures: 0,
                 });
             }
             if equal.len() >= majority {
-                self.checked = self.checked.max(own.end);
+                self.last_confirmed_offset = self.last_confirmed_offset.max(own.end);
             }
             if !others.is_empty() {
                 let is_new = own.end > self.dismissed;
@@ -255,7 +264,7 @@ impl Hashes {
             let independent = equal.iter().filter(|vote| vote.is_independent).count();
             let is_unanimous = equal.len() == voters && self.differs_at.is_none();
             if independent >= majority || is_unanimous {
-                self.agreed = own.end;
+                self.last_agreed_offset = own.end;
                 self.differs_at.take_if(|at| *at < own.end);
             }
         }
@@ -280,23 +289,27 @@ impl Hashes {
         // this node restored the same bytes.
         let has_same_start = voter.loaded == self.loaded;
         let has_same_backup = has_same_start && self.is_from_backup;
-        let is_own = voter.loaded < self.checked.max(Offset(1))
-            || has_same_start && self.loaded <= self.checked
+        let is_own = voter.loaded < self.last_confirmed_offset.max(Offset(1))
+            || has_same_start && self.loaded <= self.last_confirmed_offset
             || has_same_backup;
         let has_other_bytes = found.byte_sum != 0 && found.byte_sum != own.byte_sum;
         Some(Vote {
             hash: found.hash,
-            is_witness: is_own && voter.version == program && has_other_bytes,
-            is_independent: voter.loaded < self.agreed.max(Offset(1)) || has_same_backup,
+            is_reliable_evidence: is_own && voter.version == program && has_other_bytes,
+            is_independent: voter.loaded < self.last_agreed_offset.max(Offset(1))
+                || has_same_backup,
         })
     }
 
     pub(super) fn assert_invariants(&self) {
-        assert!(self.own.len() <= HASHES_MAX);
-        assert!(self.own.is_sorted_by(|one, next| one.end < next.end));
-        assert!(self.agreed <= self.checked, "an agreement needs a majority");
+        assert!(self.own_hashes.len() <= HASHES_MAX);
+        assert!(self.own_hashes.is_sorted_by(|one, next| one.end < next.end));
+        assert!(
+            self.last_agreed_offset <= self.last_confirmed_offset,
+            "an agreement needs a majority"
+        );
         let suspected = self.self_check.as_ref().map(|check| check.differs_at);
-        assert!(suspected.is_none_or(|at| at > self.excused));
+        assert!(suspected.is_none_or(|at| at > self.mismatch_tolerated_until));
     }
 }
 

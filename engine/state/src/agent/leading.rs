@@ -19,12 +19,12 @@ use std::sync::atomic::Ordering;
 
 /// Maximum number of rejected sequence number ranges that the leader remembers per proposing
 /// process. A range is forgotten once that process acknowledges the rejection.
-const REFUSED_MAX: usize = 256;
+const REFUSED_RANGES_MAX: usize = 256;
 /// How far a newly elected leader's state machine may lag before the node transfers leadership. A
 /// lagging node can win because elections compare only logs, not applied offsets.
 const NEW_LEADER_LAG_MS: u64 = 2_000;
 /// Delay before an unsuccessful leadership transfer is retried.
-const HAND_OVER_AGAIN_MS: u64 = 3_000;
+const TRANSFER_RETRY_MS: u64 = 3_000;
 
 /// The leader's deduplication state for the proposals of one process.
 #[derive(Default)]
@@ -48,7 +48,7 @@ pub(super) struct Leading {
     sessions: BTreeMap<(NodeId, i64), Session>,
     waiting: VecDeque<Waiting>,
     pub roster: Roster,
-    hand_over_at: Instant,
+    transfer_at: Instant,
 }
 
 impl Leading {
@@ -56,7 +56,7 @@ impl Leading {
     ///
     /// If the request reports the sender's version and state hashes, `own` must hold the same data
     /// for this leader, to be included in the response.
-    pub(super) fn take(
+    pub(super) fn handle_propose(
         &mut self,
         cx: &mut Context,
         to: Requester,
@@ -110,17 +110,17 @@ impl Leading {
 
     /// Transfers leadership to the voter that has applied the most, if the local state machine lags
     /// too far.
-    pub(super) fn maybe_hand_over(&mut self, cx: &mut Context, own: Pace) {
+    pub(super) fn maybe_transfer_leadership(&mut self, cx: &mut Context, own: Pace) {
         let now = cx.now.instant;
         let has_served = cx
             .progress
-            .has_state_led(cx.raft().epoch().0.cast_unsigned());
+            .was_notified_of_leadership(cx.raft().epoch().0.cast_unsigned());
         let lag_max_ms = if has_served {
             STALL_MS
         } else {
             NEW_LEADER_LAG_MS
         };
-        if own.lag_ms < lag_max_ms || now < self.hand_over_at {
+        if own.lag_ms < lag_max_ms || now < self.transfer_at {
             return;
         }
         let best = self.roster.successors(now).max().map(|(_, id)| id);
@@ -130,7 +130,7 @@ impl Leading {
             true => best
                 .filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority()),
             false => best.or_else(|| {
-                (own.lag_ms >= STALL_MS).then(|| self.roster.voter_without_pace(now))?
+                (own.lag_ms >= STALL_MS).then(|| self.roster.voter_without_apply_progress(now))?
             }),
         };
         if let Some(successor) = successor {
@@ -140,7 +140,7 @@ impl Leading {
                 "the state machine of this leader does not keep up with the log, so the node \
                  transfers leadership"
             );
-            self.hand_over_at = now.plus_ms(HAND_OVER_AGAIN_MS);
+            self.transfer_at = now.plus_ms(TRANSFER_RETRY_MS);
             cx.replica.hand_over_for_state(cx.now, successor);
         }
     }
@@ -179,7 +179,7 @@ impl Leading {
     pub(super) fn check_invariants(&self, leads: bool) {
         assert!(leads || self.sessions.is_empty() && self.waiting.is_empty());
         for session in self.sessions.values() {
-            assert!(session.refused.len() <= REFUSED_MAX);
+            assert!(session.refused.len() <= REFUSED_RANGES_MAX);
             assert!(session.refused.is_sorted_by(|a, b| a.last < b.first));
             for range in &session.refused {
                 assert!(range.first <= range.last && range.last <= session.handled);
@@ -197,7 +197,7 @@ impl Session {
             return Err("an earlier request has not reached the leader".to_owned());
         }
         let mut rest = request.batches.as_deref().unwrap_or_default();
-        if !rest.is_empty() && !cx.disk_has_room() {
+        if !rest.is_empty() && !cx.disk_has_space() {
             return Err("the leader's disk is not keeping up with appends".to_owned());
         }
         while !rest.is_empty() {
@@ -212,7 +212,9 @@ impl Session {
                 .append_proposal(cx.now, batch, header.count.unsigned_abs())
             {
                 Ok(()) => self.end = cx.raft().log_end_offset(),
-                Err(ProduceError::QuotaUsedUp { .. }) if self.refused.len() < REFUSED_MAX => {
+                Err(ProduceError::QuotaUsedUp { .. })
+                    if self.refused.len() < REFUSED_RANGES_MAX =>
+                {
                     match self
                         .refused
                         .last_mut()

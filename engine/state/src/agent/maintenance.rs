@@ -27,7 +27,7 @@ fn check_after_ms(snapshot_bytes: u64) -> u64 {
 pub(super) struct Maintenance {
     /// The latest offset at which a snapshot of the state was taken, or was requested from all
     /// nodes.
-    checked: Offset,
+    last_snapshot_offset: Offset,
     /// When the leader first noticed data records beyond the latest snapshot that was taken or
     /// requested.
     changed_at: Option<Instant>,
@@ -89,7 +89,7 @@ impl Maintenance {
         let is_appended = cx.replica.append_for_machine(cx.now, &batch);
         if is_appended {
             *self = Self {
-                checked: cx.raft().log_end_offset(),
+                last_snapshot_offset: cx.raft().log_end_offset(),
                 changed_at: None,
             };
         }
@@ -102,19 +102,19 @@ impl Maintenance {
             // Another release might apply a restore differently, so snapshot the result
             // immediately.
             let is_restored = start_of_epoch(info.id.epoch) == Some(info.id);
-            if is_restored && self.checked <= info.id.offset {
+            if is_restored && self.last_snapshot_offset <= info.id.offset {
                 return true;
             }
             if let Some(saved) = info.state {
-                self.checked = self.checked.max(saved.end);
+                self.last_snapshot_offset = self.last_snapshot_offset.max(saved.end);
             }
         }
         let has_changed = replica
             .derived_state()
-            .is_some_and(|log| log.data_end > self.checked);
+            .is_some_and(|log| log.data_end > self.last_snapshot_offset);
         self.changed_at = has_changed.then(|| self.changed_at.unwrap_or(now));
         let after_ms = check_after_ms(replica.snapshot().map_or(0, |info| info.bytes));
-        replica.bytes_after(self.checked) >= replica.snapshot_interval()
+        replica.bytes_after(self.last_snapshot_offset) >= replica.snapshot_interval()
             || self
                 .changed_at
                 .is_some_and(|at| now.ms_since(at) >= after_ms)

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 pub(super) const STALL_MS: u64 = 10_000;
 /// Maximum number of high watermark samples kept for measuring the state machine's lag. Sampling
 /// pauses at this limit, so the lag may then be underestimated.
-const COMMITS_MAX: usize = 256;
+const COMMIT_SAMPLES_MAX: usize = 256;
 
 /// A node's apply progress, as reported to the leader.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,7 +31,7 @@ pub(super) struct LagMonitor {
     /// The bytes of work that the state machine has finished, and since when that count has been
     /// unchanged. Used to detect a stall. `None` while the state machine is idle or loading a
     /// snapshot.
-    busy: Option<(u64, Instant)>,
+    last_progress: Option<(u64, Instant)>,
     warned_at: Instant,
     is_stalled: bool,
     is_loading: bool,
@@ -44,13 +44,13 @@ impl LagMonitor {
         self.is_loading = is_loading;
         self.commits.retain(|(end, _)| *end > applied);
         let noted = self.commits.back().map_or(applied, |(end, _)| *end);
-        if committed > noted && self.commits.len() < COMMITS_MAX {
+        if committed > noted && self.commits.len() < COMMIT_SAMPLES_MAX {
             self.commits.push_back((committed, now));
         }
 
         let done = cx.progress.done_bytes.load(Ordering::Acquire);
         let is_busy = cx.backlog() > 0 && !is_loading;
-        self.busy = is_busy.then(|| (done, self.busy_since(cx).unwrap_or(now)));
+        self.last_progress = is_busy.then(|| (done, self.busy_since(cx).unwrap_or(now)));
         self.is_stalled = self.busy_ms(cx) >= STALL_MS;
         if self.is_stalled && now.ms_since(self.warned_at) >= STALL_MS {
             self.warned_at = now;
@@ -63,7 +63,7 @@ impl LagMonitor {
     }
 
     fn busy_since(&self, cx: &Context) -> Option<Instant> {
-        let (done, since) = self.busy?;
+        let (done, since) = self.last_progress?;
         (done == cx.progress.done_bytes.load(Ordering::Acquire)).then_some(since)
     }
 
@@ -93,7 +93,7 @@ impl LagMonitor {
 
     /// Checks that the high watermark samples are bounded, ascending and at most `committed`.
     pub(super) fn check_invariants(&self, committed: Offset) {
-        assert!(self.commits.len() <= COMMITS_MAX);
+        assert!(self.commits.len() <= COMMIT_SAMPLES_MAX);
         assert!(self.commits.iter().is_sorted_by(|a, b| a.0 < b.0));
         assert!(self.commits.back().is_none_or(|(end, _)| *end <= committed));
     }

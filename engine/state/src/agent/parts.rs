@@ -4,15 +4,15 @@ use super::admin::{Admin, Effects};
 use super::admission::{Admission, ApplyProgress};
 use super::backups::Backups;
 use super::context::{Context, HOLD_MS, Leadership, NO_MAJORITY, Outbox, RETRY_MS};
-use super::feed::{Feed, Listeners};
+use super::feed::{CommitListeners, Feed};
 use super::hashes::Hashes;
 use super::leading::Leading;
 use super::maintenance::{Maintenance, name_machine};
 use super::pace::{LagMonitor, Pace};
 use super::proposals::Proposals;
-use super::reads::{Reads, Running};
+use super::reads::{Reads, RunningCalls};
 use super::requests::Requests;
-use super::status::{Fed, OwnStatus};
+use super::status::{OwnStatus, QueuedLogSummary};
 use super::tasks;
 use super::uplink::{OwnState, Uplink};
 use super::versions::Versions;
@@ -36,7 +36,7 @@ pub(super) struct Parts {
     pub admission: Admission,
     pub proposals: Proposals,
     pub reads: Reads,
-    pub running: Running,
+    pub running: RunningCalls,
     pub requests: Requests,
     pub admin: Admin,
     pub uplink: Uplink,
@@ -57,7 +57,7 @@ pub(super) struct Parts {
     save_at: Instant,
     view: Leadership,
     /// The high watermark seen in the previous iteration.
-    seen: Option<Offset>,
+    last_high_watermark: Option<Offset>,
     /// The offset at which the state machine resumed from its own storage. Cleared once the leader
     /// confirms that the log is committed up to this offset.
     unverified_offset: Option<Offset>,
@@ -74,13 +74,13 @@ impl Parts {
         };
         // The first confirmation round determines the offset at which the state counts as caught
         // up.
-        parts.reads.take(None);
+        parts.reads.enqueue(None);
         parts
     }
 
     pub(super) fn deadline(&self, replica: &Replica) -> Option<Instant> {
         let raft = replica.raft();
-        if Leadership::of(raft) != self.view || raft.high_watermark() != self.seen {
+        if Leadership::of(raft) != self.view || raft.high_watermark() != self.last_high_watermark {
             return Some(Instant(0));
         }
         // These components are paused while the replica rebuilds its derived state.
@@ -91,19 +91,19 @@ impl Parts {
             self.requests.retry_at,
             self.uplink.deadline(),
         ];
-        let retry_at = Instant::earliest(retries).filter(|_| is_named(replica));
+        let retry_at = Instant::earliest(retries).filter(|_| log_names_machine(replica));
         Instant::earliest([Some(self.tick_at), self.expire_at, retry_at])
     }
 
     /// Resets all per-leader state if the leader or the epoch has changed.
-    pub(super) fn follow_leadership(&mut self, cx: &mut Context) {
+    pub(super) fn reset_on_leader_change(&mut self, cx: &mut Context) {
         let view = Leadership::of(cx.raft());
         if std::mem::replace(&mut self.view, view) != view {
             (self.uplink, self.maintenance) = Default::default();
             self.proposals.on_leader_change(view);
             self.admission.on_leader_change(view);
             self.admin.on_leader_change(cx.now.instant);
-            self.reads.ask_again();
+            self.reads.retry_read_index();
             self.requests.on_leader_change(cx.out);
             self.leading.end(cx.out);
         }
@@ -178,12 +178,12 @@ impl Parts {
             && self.admin.is_empty())
     }
 
-    pub(super) fn turn(&mut self, cx: &mut Context) -> Result<(), String> {
+    pub(super) fn run_iteration(&mut self, cx: &mut Context) -> Result<(), String> {
         let now = cx.now.instant;
-        (self.seen, self.append_at) = (cx.raft().high_watermark(), None);
+        (self.last_high_watermark, self.append_at) = (cx.raft().high_watermark(), None);
         self.running.forget_finished();
         self.status
-            .watch(cx, self.tick_at <= now, &self.lag_monitor);
+            .update_health(cx, self.tick_at <= now, &self.lag_monitor);
         while let Some((id, read)) = cx.replica.next_lent() {
             match self.feed.awaits(id) {
                 true => self.feed.on_read(now, read.ok()),
@@ -197,7 +197,7 @@ impl Parts {
                 name_machine(cx);
             }
         }
-        if is_named(cx.replica) {
+        if log_names_machine(cx.replica) {
             self.serve(cx)?;
         } else {
             self.publish_status(cx);
@@ -217,7 +217,7 @@ impl Parts {
             lowest_version: self.versions.active,
             applied: cx.progress.applied(),
             has_caught_up: cx.progress.has_caught_up(),
-            checked: self.hashes.checked,
+            checked: self.hashes.last_confirmed_offset,
             differs_at: self.hashes.differs_at,
         };
         cx.replica.know_machine(
@@ -261,7 +261,7 @@ impl Parts {
             self.feed.retry_at = None;
             return;
         }
-        let listeners = &mut Listeners {
+        let listeners = &mut CommitListeners {
             proposals: &mut self.proposals,
             running: &mut self.running,
             window: &mut self.admission.window,
@@ -282,7 +282,7 @@ impl Parts {
                 true => self.leading.roster.applied_by_majority(cx, own),
                 false => self.uplink.majority_applied,
             },
-            fed: self.feed.next.offset,
+            queued_end: self.feed.next.offset,
         };
         let gate = (&self.versions, &self.reads);
         self.admission
@@ -313,7 +313,7 @@ impl Parts {
         }
         let own = OwnState {
             pace,
-            fed: self.feed.next.offset,
+            queued_end: self.feed.next.offset,
             awaits_majority: self.admission.awaits_majority,
             report: &|cx| report(cx, &self.hashes),
         };
@@ -348,7 +348,7 @@ impl Parts {
     }
 
     fn append(&mut self, cx: &mut Context) {
-        if !self.proposals.has_unsent(self.view.epoch) || !cx.disk_has_room() {
+        if !self.proposals.has_unsent(self.view.epoch) || !cx.disk_has_space() {
             return;
         }
         self.uplink.last_error = self
@@ -384,8 +384,9 @@ impl Parts {
 
     fn publish_status(&mut self, cx: &mut Context) {
         let fed = self.feed.next;
-        self.versions.follow(cx, fed.offset, self.feed.committed);
-        let reach = Fed {
+        self.versions
+            .sync_with_log(cx, fed.offset, self.feed.committed);
+        let reach = QueuedLogSummary {
             epoch: fed.epoch,
             version: self.versions.active,
             has_caught_up: self.reads.first_end.is_some_and(|end| end <= fed.offset),
@@ -396,7 +397,7 @@ impl Parts {
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
         let (committed, is_loading) = (self.feed.committed, self.feed.is_loading());
         self.lag_monitor.measure(cx, committed, is_loading);
-        if !is_named(cx.replica) || self.is_leaving {
+        if !log_names_machine(cx.replica) || self.is_leaving {
             return Ok(());
         }
         let needs_check = self.save_if_needed(cx)?;
@@ -405,7 +406,8 @@ impl Parts {
             let states = self.leading.roster.states_of_voters(cx, own);
             self.compare(cx, &states)?;
             self.maintenance.run(cx, &states, needs_check);
-            self.leading.maybe_hand_over(cx, self.lag_monitor.pace(cx));
+            self.leading
+                .maybe_transfer_leadership(cx, self.lag_monitor.pace(cx));
         }
         Ok(())
     }
@@ -422,17 +424,19 @@ impl Parts {
             return Ok(false);
         }
         let is_due = self.hashes.continue_self_check(now);
-        if is_due.map_err(|reason| cx.progress.differs(reason))? && !self.versions.order_save(cx) {
-            self.hashes.on_save_at_rest(now, false);
+        if is_due.map_err(|reason| cx.progress.differs(reason))?
+            && !self.versions.request_snapshot(cx)
+        {
+            self.hashes.on_self_check_snapshot(now, false);
         }
-        if now < self.save_at || !cx.applier_has_room() || !cx.replica.needs_saved_state() {
+        if now < self.save_at || !cx.applier_has_capacity() || !cx.replica.needs_saved_state() {
             return Ok(false);
         }
         self.save_at = now.plus_ms(SAVE_EVERY_MS);
         let saved = cx.replica.snapshot().map(|info| info.id.offset);
         let saved = saved.unwrap_or_default();
         if fed > saved {
-            self.versions.order_save(cx);
+            self.versions.request_snapshot(cx);
         }
         Ok(saved == cx.raft().log_end_offset())
     }
@@ -530,7 +534,7 @@ fn report(cx: &Context, hashes: &Hashes) -> NodeState {
 }
 
 /// Returns whether the log is known to contain the control record that names its state machine.
-fn is_named(replica: &Replica) -> bool {
+fn log_names_machine(replica: &Replica) -> bool {
     replica
         .derived_state()
         .is_some_and(|log| log.machine.is_some())

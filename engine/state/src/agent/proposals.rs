@@ -37,7 +37,7 @@ pub(super) struct Open {
 
 impl Open {
     /// Returns an error if the proposal is restricted to an epoch that this node does not lead.
-    pub(super) fn fence(&self, view: Leadership) -> Option<Error> {
+    pub(super) fn fencing_error(&self, view: Leadership) -> Option<Error> {
         let epoch = self
             .only_in_epoch
             .filter(|epoch| !view.leads || *epoch != view.epoch.0.cast_unsigned())?;
@@ -59,7 +59,7 @@ pub(super) struct Proposals {
     epoch: Epoch,
     sent: i64,
     /// The highest sequence number that the leader has appended or rejected.
-    handled: i64,
+    last_handled_sequence: i64,
     /// The highest sequence number that is in flight to the leader or already acknowledged. Sending
     /// continues with the next number. After a failed request, this is reset to the last
     /// acknowledged number so that the rest is resent.
@@ -68,7 +68,7 @@ pub(super) struct Proposals {
 
 impl Proposals {
     pub(super) fn take(&mut self, cx: &Context, mut open: Open) {
-        if let Some(error) = open.fence(Leadership::of(cx.raft())) {
+        if let Some(error) = open.fencing_error(Leadership::of(cx.raft())) {
             return open.caller.fail(error);
         }
         self.last += 1;
@@ -88,7 +88,7 @@ impl Proposals {
     /// Asserts the invariants that can be checked in constant time. This runs in every loop
     /// iteration, even in release builds.
     pub(super) fn assert_invariants(&self) {
-        assert!(0 <= self.handled && self.handled <= self.in_flight);
+        assert!(0 <= self.last_handled_sequence && self.last_handled_sequence <= self.in_flight);
         assert!(self.in_flight <= self.last && self.sent <= self.last);
         // `sent` is reset to 0 once a later epoch has decided the outcome of everything that was
         // sent.
@@ -115,15 +115,15 @@ impl Proposals {
     /// Handles a leader change, failing unsent proposals whose `only_in_epoch` can no longer be
     /// met.
     pub(super) fn on_leader_change(&mut self, view: Leadership) {
-        self.end(|_, is_sent, open| open.fence(view).filter(|_| !is_sent));
+        self.end(|_, is_sent, open| open.fencing_error(view).filter(|_| !is_sent));
         if !view.leads {
-            self.send_again();
+            self.mark_for_resend();
         }
     }
 
     /// Marks all unacknowledged proposals for resending, because their requests may be lost.
-    pub(super) fn send_again(&mut self) {
-        self.in_flight = self.handled;
+    pub(super) fn mark_for_resend(&mut self) {
+        self.in_flight = self.last_handled_sequence;
     }
 
     /// Returns whether there are proposals to send to the leader of `epoch`.
@@ -139,7 +139,12 @@ impl Proposals {
             {
                 return false;
             }
-            (self.epoch, self.sent, self.handled, self.in_flight) = (epoch, 0, 0, 0);
+            (
+                self.epoch,
+                self.sent,
+                self.last_handled_sequence,
+                self.in_flight,
+            ) = (epoch, 0, 0, 0);
         }
         self.open
             .back()
@@ -169,7 +174,8 @@ impl Proposals {
                 .append_proposal(cx.now, &open.batch, header.count.unsigned_abs())
             {
                 Ok(()) => {
-                    (self.sent, self.handled, self.in_flight) = (*number, *number, *number);
+                    (self.sent, self.last_handled_sequence, self.in_flight) =
+                        (*number, *number, *number);
                     next += 1;
                 }
                 Err(ProduceError::QuotaUsedUp { .. }) => {
@@ -183,13 +189,13 @@ impl Proposals {
     }
 
     /// Adds the next unsent proposals to a request for the leader.
-    pub(super) fn fill(&mut self, request: &mut ProposeRequest, bytes_max: usize) {
+    pub(super) fn fill_request(&mut self, request: &mut ProposeRequest, bytes_max: usize) {
         assert!(
             self.epoch == request.epoch,
             "proposals of earlier epochs are resolved before sending"
         );
         assert!(self.in_flight < self.last, "there is a proposal to send");
-        (request.known, request.after) = (self.handled, self.in_flight);
+        (request.known, request.after) = (self.last_handled_sequence, self.in_flight);
         let mut batches = Vec::new();
         for (number, open) in self.open.range(self.first_unsent()..) {
             if !batches.is_empty() && batches.len() + open.batch.len() > bytes_max {
@@ -207,8 +213,10 @@ impl Proposals {
         if epoch != self.epoch {
             return;
         }
-        self.handled = self.handled.max(response.handled.min(self.sent));
-        self.in_flight = self.in_flight.max(self.handled);
+        self.last_handled_sequence = self
+            .last_handled_sequence
+            .max(response.handled.min(self.sent));
+        self.in_flight = self.in_flight.max(self.last_handled_sequence);
         if !response.refused.is_empty() {
             self.end(|number, _, _| {
                 let is_refused = response

@@ -28,7 +28,7 @@ pub(super) struct Reads {
     last: u64,
     /// The sequence number of the last read for which a read index has been requested from the
     /// leader.
-    asked: u64,
+    last_requested_sequence: u64,
     confirmed: u64,
     /// The highest read index (leader-confirmed high watermark) received so far.
     confirmed_end: Offset,
@@ -37,7 +37,7 @@ pub(super) struct Reads {
     rounds: VecDeque<(Round, u64)>,
     /// Reads that wait for the state machine to catch up, each with the offset that must be applied
     /// first.
-    behind: VecDeque<(Offset, Read)>,
+    awaiting_apply: VecDeque<(Offset, Read)>,
     /// The first read index (leader-confirmed high watermark) received after startup. The node has
     /// caught up once it reaches this offset.
     pub first_end: Option<Offset>,
@@ -46,14 +46,14 @@ pub(super) struct Reads {
 impl Reads {
     /// Queues a linearizable read and returns its sequence number. Passing `None` requests a read
     /// index from the leader without running a read.
-    pub(super) fn take(&mut self, read: Option<Read>) -> u64 {
+    pub(super) fn enqueue(&mut self, read: Option<Read>) -> u64 {
         self.last += 1;
         self.unconfirmed.extend(read.map(|read| (self.last, read)));
         self.last
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.unconfirmed.is_empty() && self.behind.is_empty()
+        self.unconfirmed.is_empty() && self.awaiting_apply.is_empty()
     }
 
     /// Returns the offset that must be applied before the read with sequence number `number` may
@@ -66,43 +66,50 @@ impl Reads {
     /// Asserts the invariants that can be checked in constant time. This runs in every loop
     /// iteration, even in release builds.
     pub(super) fn assert_invariants(&self) {
-        assert!(self.confirmed <= self.asked && self.asked <= self.last);
+        assert!(
+            self.confirmed <= self.last_requested_sequence
+                && self.last_requested_sequence <= self.last
+        );
         let first = self.unconfirmed.front().map(|(number, _)| *number);
         assert!(first.is_none_or(|first| first > self.confirmed));
         assert!(
             self.rounds
                 .back()
-                .is_none_or(|(_, last)| *last <= self.asked)
+                .is_none_or(|(_, last)| *last <= self.last_requested_sequence)
         );
-        let newest = self.behind.back().map(|(end, _)| *end);
+        let newest = self.awaiting_apply.back().map(|(end, _)| *end);
         assert!(newest.is_none_or(|end| end <= self.confirmed_end));
     }
 
     /// Makes all reads that still lack a read index request it again, because the requests in
     /// flight may be lost.
-    pub(super) fn ask_again(&mut self) {
-        self.asked = self.confirmed;
+    pub(super) fn retry_read_index(&mut self) {
+        self.last_requested_sequence = self.confirmed;
         self.rounds.clear();
     }
 
     /// Returns the sequence number of the newest read if any read has yet to request a read index.
     /// The caller must then make that request, because the reads are now marked as requested.
-    pub(super) fn ask(&mut self) -> Option<u64> {
-        (std::mem::replace(&mut self.asked, self.last) < self.last).then_some(self.last)
+    pub(super) fn next_read_index_request(&mut self) -> Option<u64> {
+        (std::mem::replace(&mut self.last_requested_sequence, self.last) < self.last)
+            .then_some(self.last)
     }
 
     pub(super) fn on_confirmed(&mut self, last: u64, committed: Offset) {
-        assert!(last <= self.asked, "a round confirms only reads before it");
+        assert!(
+            last <= self.last_requested_sequence,
+            "a round confirms only reads before it"
+        );
         self.confirmed = self.confirmed.max(last);
         self.confirmed_end = self.confirmed_end.max(committed);
         self.first_end.get_or_insert(committed);
         while let Some((_, read)) = self.unconfirmed.pop_front_if(|(number, _)| *number <= last) {
-            self.behind.push_back((committed, read));
+            self.awaiting_apply.push_back((committed, read));
         }
     }
 
     pub(super) fn confirm_as_leader(&mut self, cx: &mut Context) {
-        if let Some(last) = self.ask() {
+        if let Some(last) = self.next_read_index_request() {
             self.rounds
                 .extend(cx.replica.begin_round(cx.now).map(|round| (round, last)));
         }
@@ -117,14 +124,17 @@ impl Reads {
 
     /// Removes and returns the next waiting read, if its read index is at most `end`.
     pub(super) fn next_ready(&mut self, end: Offset) -> Option<Read> {
-        self.behind
+        self.awaiting_apply
             .pop_front_if(|(needed, _)| *needed <= end)
             .map(|(_, read)| read)
     }
 
     /// Fails the reads that have timed out, and returns the next deadline.
     pub(super) fn expire(&mut self, now: Instant, error: &Error) -> Option<Instant> {
-        while let Some((_, read)) = self.behind.pop_front_if(|(_, read)| read.deadline <= now) {
+        while let Some((_, read)) = self
+            .awaiting_apply
+            .pop_front_if(|(_, read)| read.deadline <= now)
+        {
             read.caller.fail(error.clone());
         }
         while let Some((_, read)) = self
@@ -133,7 +143,7 @@ impl Reads {
         {
             read.caller.fail(error.clone());
         }
-        let first = self.behind.front().map(|(_, read)| read.deadline);
+        let first = self.awaiting_apply.front().map(|(_, read)| read.deadline);
         first.or(self.unconfirmed.front().map(|(_, read)| read.deadline))
     }
 
@@ -144,7 +154,7 @@ impl Reads {
         assert!(self.rounds.iter().is_sorted_by(|a, b| a.1 < b.1));
         assert!(self.unconfirmed.iter().is_sorted_by(|a, b| a.0 < b.0));
         assert!(
-            self.behind
+            self.awaiting_apply
                 .iter()
                 .all(|(end, _)| *end <= self.confirmed_end)
         );
@@ -155,9 +165,9 @@ impl Reads {
 /// Calls that are queued for the state machine's thread, tracked so that they can time out while
 /// that thread is busy.
 #[derive(Default)]
-pub(super) struct Running(VecDeque<(Instant, bool, Arc<dyn Caller>)>);
+pub(super) struct RunningCalls(VecDeque<(Instant, bool, Arc<dyn Caller>)>);
 
-impl Running {
+impl RunningCalls {
     pub(super) fn add_proposal(&mut self, deadline: Instant, caller: Arc<dyn Caller>) {
         self.0.push_back((deadline, true, caller));
     }

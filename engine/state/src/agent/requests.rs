@@ -18,9 +18,9 @@ use std::sync::Arc;
 const RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// The error code for a request that must not be retried. Nodes of all releases retry after any
 /// other code.
-const FAILED: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
+const FATAL_ERROR_CODE: ErrorCode = ErrorCode::MESSAGE_TOO_LARGE;
 /// Maximum number of `ask_leader` requests that a node has in flight.
-const SENT_MAX: usize = 256;
+const IN_FLIGHT_MAX: usize = 256;
 const SERVED_MAX: usize = 4096;
 
 pub(super) struct LocalRequest {
@@ -29,7 +29,7 @@ pub(super) struct LocalRequest {
     pub caller: Arc<Promise<Vec<u8>>>,
 }
 
-struct Served {
+struct AcceptedRequest {
     id: u64,
     request: Bytes,
     round: Round,
@@ -44,7 +44,7 @@ pub(super) struct Requests {
     pub retry_at: Option<Instant>,
     /// The `ask_leader` requests that this leader has accepted but not yet passed to its state
     /// machine.
-    served: VecDeque<Served>,
+    accepted: VecDeque<AcceptedRequest>,
     /// The remote requesters that are waiting for a response, by request id.
     senders: BTreeMap<u64, Requester>,
 }
@@ -65,7 +65,7 @@ impl Requests {
             id => cx.sender(request.epoch, id, request.start).map(drop),
         };
         match admitted {
-            Ok(()) if self.served.len() < SERVED_MAX => {
+            Ok(()) if self.accepted.len() < SERVED_MAX => {
                 let id = cx.out.next_id();
                 self.senders.insert(id, to);
                 // Copy the request, so that it does not keep the receive buffer alive.
@@ -86,11 +86,11 @@ impl Requests {
 
     fn hold(&mut self, cx: &mut Context, id: u64, request: Bytes) {
         assert!(
-            self.served.len() < SERVED_MAX,
+            self.accepted.len() < SERVED_MAX,
             "the caller checks the queue limit"
         );
         let round = cx.replica.begin_round(cx.now).expect("this node leads");
-        self.served.push_back(Served {
+        self.accepted.push_back(AcceptedRequest {
             id,
             request,
             round,
@@ -102,8 +102,8 @@ impl Requests {
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         let may_send = view.leader.is_some() && self.retry_at.is_none();
         while may_send
-            && self.sent.len() < SENT_MAX
-            && self.served.len() < SERVED_MAX
+            && self.sent.len() < IN_FLIGHT_MAX
+            && self.accepted.len() < SERVED_MAX
             && let Some(own) = self.unsent.pop_front()
         {
             let id = cx.out.next_id();
@@ -128,9 +128,9 @@ impl Requests {
     /// `fed`, the end of the batches queued for the state machine, reaches the high watermark of
     /// that moment.
     pub(super) fn serve(&mut self, cx: &mut Context, fed: Offset) {
-        let confirmed = self.served.partition_point(|one| one.end.is_some());
+        let confirmed = self.accepted.partition_point(|one| one.end.is_some());
         for one in self
-            .served
+            .accepted
             .range_mut(confirmed..)
             .take_while(|one| cx.raft().is_confirmed(one.round))
         {
@@ -139,7 +139,7 @@ impl Requests {
         // Allow twice the usual queue size, so that batches cannot starve requests.
         while cx.backlog() < 2 * crate::order::WINDOW_BYTES
             && let Some(one) = self
-                .served
+                .accepted
                 .pop_front_if(|one| one.end.is_some_and(|end| end <= fed))
         {
             cx.out.order(Step::Request(one.id, one.request));
@@ -157,7 +157,9 @@ impl Requests {
         let mut response = AskStateResponse::default();
         match served {
             Ok(bytes) => response.response = Some(bytes.into()),
-            Err(text) => (response.error_code, response.error_message) = (FAILED, Some(text)),
+            Err(text) => {
+                (response.error_code, response.error_message) = (FATAL_ERROR_CODE, Some(text))
+            }
         }
         match self.senders.remove(&id) {
             Some(to) => cx.out.respond(to, response),
@@ -182,7 +184,7 @@ impl Requests {
             Some((ErrorCode::NONE, done)) => own
                 .caller
                 .finish(Ok(done.response.unwrap_or_default().into())),
-            Some((FAILED, failed)) => {
+            Some((FATAL_ERROR_CODE, failed)) => {
                 own.caller.finish(Err(Error::Invalid(
                     failed.error_message.unwrap_or_default(),
                 )));
@@ -196,7 +198,7 @@ impl Requests {
 
     /// Handles a leader change by redirecting remote requests and requeuing local ones.
     pub(super) fn on_leader_change(&mut self, out: &mut Outbox) {
-        self.served.clear();
+        self.accepted.clear();
         for to in std::mem::take(&mut self.senders).into_values() {
             out.redirect(to, ApiKey::AskState, NOT_LEADER);
         }
@@ -223,10 +225,12 @@ impl Requests {
 
     /// Checks the queue limits and order, and that only a leader serves requests.
     pub(super) fn check_invariants(&self, leads: bool) {
-        assert!(self.sent.len() <= SENT_MAX && self.served.len() <= SERVED_MAX);
-        assert!(leads || self.served.is_empty() && self.senders.is_empty());
+        assert!(self.sent.len() <= IN_FLIGHT_MAX && self.accepted.len() <= SERVED_MAX);
+        assert!(leads || self.accepted.is_empty() && self.senders.is_empty());
         assert!(
-            self.served.iter().is_sorted_by_key(|one| one.end.is_none()),
+            self.accepted
+                .iter()
+                .is_sorted_by_key(|one| one.end.is_none()),
             "confirmed requests precede unconfirmed ones"
         );
         assert!(

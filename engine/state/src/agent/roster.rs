@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 /// Time without a status report after which the leader considers a node down. Nodes report every
 /// second.
-const ABSENT_MS: u64 = 2_500;
+const NODE_DOWN_AFTER_MS: u64 = 2_500;
 /// The limit on how far a voter's state machine may lag if the voter is to take over leadership.
 const SUCCESSOR_LAG_MS: u64 = 1_000;
 
@@ -26,9 +26,9 @@ impl NodeReport {
     ///
     /// Returns `None` for an observer and for a voter without a recent report. Also returns `None`
     /// if the voter's state machine is starting up, stalled or loading a snapshot.
-    fn voter_pace(&self, now: Instant) -> Option<Pace> {
+    fn voter_apply_progress(&self, now: Instant) -> Option<Pace> {
         let (at, pace) = self.pace.filter(|_| self.is_voter)?;
-        (pace.keeps_pace && now.ms_since(at) < ABSENT_MS).then_some(pace)
+        (pace.keeps_pace && now.ms_since(at) < NODE_DOWN_AFTER_MS).then_some(pace)
     }
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Roster {
     /// id that changes whenever the node restarts.
     nodes: BTreeMap<(NodeId, u64), NodeReport>,
     /// When this leader started to collect status reports from the other nodes.
-    since: Option<Instant>,
+    collecting_since: Option<Instant>,
 }
 
 impl Roster {
@@ -70,7 +70,7 @@ impl Roster {
     /// which nodes are voters.
     pub(super) fn refresh(&mut self, cx: &Context) {
         let (now, raft) = (cx.now.instant, cx.raft());
-        self.since.get_or_insert(now);
+        self.collecting_since.get_or_insert(now);
         self.nodes.retain(|&(id, start), heard| {
             let key = raft.replica_with_start(now, id, start);
             heard.is_voter = key.is_some_and(|key| raft.voters().contains(key));
@@ -102,10 +102,10 @@ impl Roster {
     /// Returns whether the leader has waited long enough to consider a silent node down.
     ///
     /// `within_ms` is how long the caller has waited for status reports. Only the part since this
-    /// leader began collecting reports counts, and it must be at least `ABSENT_MS`.
-    pub(super) fn has_listened(&self, now: Instant, within_ms: u64) -> bool {
-        let listened_ms = self.since.map_or(0, |since| now.ms_since(since));
-        listened_ms.min(within_ms) >= ABSENT_MS
+    /// leader began collecting reports counts, and it must be at least `NODE_DOWN_AFTER_MS`.
+    pub(super) fn has_waited_for_reports(&self, now: Instant, within_ms: u64) -> bool {
+        let listened_ms = self.collecting_since.map_or(0, |since| now.ms_since(since));
+        listened_ms.min(within_ms) >= NODE_DOWN_AFTER_MS
     }
 
     /// Returns the applied offset that is used to throttle proposals.
@@ -116,7 +116,7 @@ impl Roster {
     /// fewer than n voters remain.
     pub(super) fn applied_by_majority(&self, cx: &Context, own: Pace) -> Option<Offset> {
         let others = self.nodes.values();
-        let paces = others.filter_map(|heard| heard.voter_pace(cx.now.instant));
+        let paces = others.filter_map(|heard| heard.voter_apply_progress(cx.now.instant));
         let paces = paces.chain(own.keeps_pace.then_some(own));
         let mut applied: SmallVec<[Offset; 8]> = paces.map(|pace| pace.applied).collect();
         applied.sort_unstable();
@@ -126,17 +126,18 @@ impl Roster {
     /// Returns the voters that are eligible for a leadership transfer, with their applied offsets.
     pub(super) fn successors(&self, now: Instant) -> impl Iterator<Item = (Offset, NodeId)> {
         self.nodes.iter().filter_map(move |(&(id, _), heard)| {
-            let pace = heard.voter_pace(now)?;
+            let pace = heard.voter_apply_progress(now)?;
             (pace.lag_ms < SUCCESSOR_LAG_MS).then_some((pace.applied, id))
         })
     }
 
     /// Returns a live voter that does not report its applied offset. Nodes that run release 0.3
     /// never report it.
-    pub(super) fn voter_without_pace(&self, now: Instant) -> Option<NodeId> {
+    pub(super) fn voter_without_apply_progress(&self, now: Instant) -> Option<NodeId> {
         self.nodes.iter().find_map(|(&(id, _), heard)| {
             let (at, _) = heard.state.as_ref()?;
-            (heard.is_voter && heard.pace.is_none() && now.ms_since(*at) < ABSENT_MS).then_some(id)
+            (heard.is_voter && heard.pace.is_none() && now.ms_since(*at) < NODE_DOWN_AFTER_MS)
+                .then_some(id)
         })
     }
 
@@ -158,7 +159,8 @@ impl Roster {
                 node_id: id,
                 is_voter,
                 leads: false,
-                is_reachable: (replica.last_fetch).is_some_and(|at| now.ms_since(at) < ABSENT_MS),
+                is_reachable: (replica.last_fetch)
+                    .is_some_and(|at| now.ms_since(at) < NODE_DOWN_AFTER_MS),
                 log_end: replica.log_end_offset.unwrap_or(Offset(-1)),
                 applied: pace.map_or(Offset(-1), |(_, pace)| pace.applied),
                 version: state.map_or(0, |(_, state)| state.version),

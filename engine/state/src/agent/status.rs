@@ -8,7 +8,7 @@ use quorate_raft::Epoch;
 use quorate_replica::replica::{Fault, Health, Vitals};
 
 /// A summary of the part of the log that has been queued for the state machine.
-pub(super) struct Fed {
+pub(super) struct QueuedLogSummary {
     pub epoch: Epoch,
     /// The active state machine version, or 0 if it is not known yet.
     pub version: u16,
@@ -30,7 +30,7 @@ impl OwnStatus {
     ///
     /// Health is normally recomputed only if `is_due` is set. While the node is not up to date, it
     /// is recomputed on every call.
-    pub(super) fn watch(&mut self, cx: &Context, is_due: bool, lag_monitor: &LagMonitor) {
+    pub(super) fn update_health(&mut self, cx: &Context, is_due: bool, lag_monitor: &LagMonitor) {
         let now = cx.now.instant;
         self.vitals.watch(now, cx.replica);
         // A node that has just become ready must be reported as healthy without delay.
@@ -43,7 +43,7 @@ impl OwnStatus {
     }
 
     /// Publishes the status to the application and the state machine if it has changed.
-    pub(super) fn publish(&mut self, cx: &mut Context, view: Leadership, fed: Fed) {
+    pub(super) fn publish(&mut self, cx: &mut Context, view: Leadership, fed: QueuedLogSummary) {
         let (version, mut health) = (fed.version, self.health);
         if health.is_current && !fed.has_caught_up {
             health.note_outdated_state(Fault::Behind);

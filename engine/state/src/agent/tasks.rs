@@ -11,7 +11,7 @@ pub(super) const SAVE_STATES: i8 = 2;
 pub(super) const DESCRIBE_PEERS: i8 = 3;
 
 /// The error code for an administrative request that must not be retried.
-pub(super) const REFUSED: ErrorCode = ErrorCode::INVALID_REQUEST;
+pub(super) const REFUSED_ERROR_CODE: ErrorCode = ErrorCode::INVALID_REQUEST;
 const NOT_YET: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 
 pub(super) const UNKNOWN_TASK: &str =
@@ -31,9 +31,9 @@ pub(super) fn serve(
             Err((NOT_YET, "the leader has committed nothing yet".to_owned()))
         }
         RAISE_VERSION => raise_version(cx, task, roster).map(|()| Vec::new()),
-        SAVE_STATES => appended(maintenance.append_check(cx)).map(|()| Vec::new()),
+        SAVE_STATES => check_appended(maintenance.append_check(cx)).map(|()| Vec::new()),
         DESCRIBE_PEERS => Ok(roster.peers(cx, own)),
-        _ => Err((REFUSED, UNKNOWN_TASK.to_owned())),
+        _ => Err((REFUSED_ERROR_CODE, UNKNOWN_TASK.to_owned())),
     };
     let mut response = ProposeResponse::default();
     match done {
@@ -46,7 +46,7 @@ pub(super) fn serve(
     response
 }
 
-fn appended(is_appended: bool) -> Result<(), Failure> {
+fn check_appended(is_appended: bool) -> Result<(), Failure> {
     let text = "the leader is not accepting records. Its disk may be full";
     is_appended
         .then_some(())
@@ -73,17 +73,24 @@ fn raise_version(cx: &mut Context, task: &AdminTask, roster: &mut Roster) -> Res
         match version {
             Some(version) if version < wanted => {
                 let text = format!("voter {id} runs version {version}. Upgrade it to {wanted}");
-                return Err((REFUSED, text));
+                return Err((REFUSED_ERROR_CODE, text));
             }
             Some(_) => {}
             None => silent = Some(id),
         }
     }
     if let Some(id) = silent {
-        let is_absent = roster.has_listened(now.instant, waited_ms);
+        let is_absent = roster.has_waited_for_reports(now.instant, waited_ms);
         let text = format!("voter {id} does not report its version. Start it, or replace it");
-        return Err((if is_absent { REFUSED } else { NOT_YET }, text));
+        return Err((
+            if is_absent {
+                REFUSED_ERROR_CODE
+            } else {
+                NOT_YET
+            },
+            text,
+        ));
     }
     let batch = spec.logged(wanted).batch(now.wall_ms);
-    appended(cx.replica.append_for_machine(now, &batch))
+    check_appended(cx.replica.append_for_machine(now, &batch))
 }

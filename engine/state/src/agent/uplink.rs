@@ -20,9 +20,9 @@ use std::collections::VecDeque;
 /// Maximum number of pipelined Propose requests. Further calls are batched into the next one.
 const IN_FLIGHT_MAX: usize = 8;
 /// Interval at which the version and state hashes are reported to the leader.
-const STATE_EVERY_MS: u64 = 1_000;
+const STATE_REPORT_INTERVAL_MS: u64 = 1_000;
 /// Minimum delay before a request that only reports apply progress.
-const PACE_MIN_MS: u64 = 5;
+const PROGRESS_REPORT_MIN_MS: u64 = 5;
 const PACE_MAX_MS: u64 = 250;
 /// The lowest bandwidth (1 Mbit/s) that request timeouts allow for.
 const BYTES_PER_MS: usize = 125;
@@ -41,7 +41,7 @@ struct InFlightRequest {
 pub(super) struct OwnState<'a> {
     pub pace: Pace,
     /// The offset up to which batches have been queued for the local state machine.
-    pub fed: Offset,
+    pub queued_end: Offset,
     /// Whether local proposals are blocked until other nodes report more apply progress.
     pub awaits_majority: bool,
     pub report: &'a dyn Fn(&Context) -> NodeState,
@@ -60,9 +60,9 @@ pub(super) struct Uplink {
     /// its last local append failed.
     pub last_error: Option<String>,
     /// The applied offset that this node last reported to the leader, and the time of that report.
-    paced: (Offset, Instant),
+    last_progress_report: (Offset, Instant),
     /// When to next check whether this node should report its applied offset to the leader.
-    pace_at: Option<Instant>,
+    next_progress_check: Option<Instant>,
     /// The applied offset of the median voter, as reported by the leader. It is used to throttle
     /// proposals.
     pub majority_applied: Option<Offset>,
@@ -72,25 +72,25 @@ impl Uplink {
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.paused_until
             .or(self.flights.front().map(|first| first.deadline))
-            .or(self.pace_at)
+            .or(self.next_progress_check)
     }
 
     /// Returns whether to send the leader a request that only reports this node's applied offset.
     ///
     /// Other nodes throttle their proposals based on that offset. A voter therefore reports
     /// promptly whenever it has advanced by half the minimum flow control window.
-    fn is_pace_due(&mut self, cx: &Context, own: &OwnState) -> bool {
-        let (now, (reported, at)) = (cx.now.instant, self.paced);
-        let step = (window::base(cx.progress.apply_ns()) as i64 / 2).max(1);
+    fn is_progress_report_due(&mut self, cx: &Context, own: &OwnState) -> bool {
+        let (now, (reported, at)) = (cx.now.instant, self.last_progress_report);
+        let step = (window::base_window(cx.progress.apply_ns()) as i64 / 2).max(1);
         let has_passed =
             |offset: Offset, step| offset.0 - reported.0 >= step && cx.raft().is_voter();
         let is_urgent = own.awaits_majority || has_passed(own.pace.applied, step);
         let look_ms = (own.pace.lag_ms / 8).clamp(1, PACE_MAX_MS);
-        self.pace_at = (is_urgent || has_passed(own.fed, step))
-            .then(|| now.plus_ms(look_ms).max(at.plus_ms(PACE_MIN_MS)));
+        self.next_progress_check = (is_urgent || has_passed(own.queued_end, step))
+            .then(|| now.plus_ms(look_ms).max(at.plus_ms(PROGRESS_REPORT_MIN_MS)));
         let silent_ms = now.ms_since(at);
         self.flights.is_empty()
-            && (is_urgent && silent_ms >= PACE_MIN_MS
+            && (is_urgent && silent_ms >= PROGRESS_REPORT_MIN_MS
                 || has_passed(own.pace.applied, 1) && silent_ms >= PACE_MAX_MS)
     }
 
@@ -114,8 +114,12 @@ impl Uplink {
         self.paused_until.take_if(|until| *until <= now);
         while self.may_send() {
             let has_proposals = proposals.as_mut().is_some_and(|own| own.has_unsent(epoch));
-            let (last_read, has_state) = (reads.ask(), self.state_at <= now);
-            if !has_proposals && last_read.is_none() && !has_state && !self.is_pace_due(cx, own) {
+            let (last_read, has_state) = (reads.next_read_index_request(), self.state_at <= now);
+            if !has_proposals
+                && last_read.is_none()
+                && !has_state
+                && !self.is_progress_report_due(cx, own)
+            {
                 return;
             }
             let holds_proposals_back =
@@ -127,19 +131,19 @@ impl Uplink {
                 keeps_pace: own.pace.keeps_pace,
                 ..cx.propose_request()
             };
-            self.paced = (own.pace.applied, now);
+            self.last_progress_report = (own.pace.applied, now);
             if let Some(proposals) = proposals
                 .as_mut()
                 .filter(|_| has_proposals && !holds_proposals_back)
             {
-                proposals.fill(
+                proposals.fill_request(
                     &mut request,
                     STEP_BYTES.min(cx.setup.limits.frame_bytes_max - FRAME_EXTRA_BYTES),
                 );
             }
             if has_state {
                 request.states.push((own.report)(cx));
-                self.state_at = now.plus_ms(STATE_EVERY_MS);
+                self.state_at = now.plus_ms(STATE_REPORT_INTERVAL_MS);
             }
             let travel_ms = request
                 .batches
@@ -192,8 +196,8 @@ impl Uplink {
             (self.paused_until, self.state_at) = (Some(now.plus_ms(self.pause_ms)), now);
             self.flights.clear();
             self.is_retrying = true;
-            proposals.send_again();
-            reads.ask_again();
+            proposals.mark_for_resend();
+            reads.retry_read_index();
             return None;
         };
         if !flight.holds_proposals_back {

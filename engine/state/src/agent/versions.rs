@@ -23,7 +23,7 @@ pub(super) struct Versions {
     pub active: u16,
     /// The state machine version in effect after the last batch queued for applying. It is unknown
     /// right after startup or a snapshot load.
-    at_feed: Option<u16>,
+    queued_version: Option<u16>,
 }
 
 /// Returns the oldest snapshot version that a node can write.
@@ -36,22 +36,22 @@ pub(super) fn oldest_of(node: &NodeState) -> u16 {
 
 impl Versions {
     /// Notes that a control record which activates `version` is being queued for the state machine.
-    pub(super) fn on_fed(&mut self, version: u16) {
-        self.at_feed = Some(version);
+    pub(super) fn on_version_queued(&mut self, version: u16) {
+        self.queued_version = Some(version);
         if self.active > 0 {
             self.active = self.active.max(version);
         }
     }
 
     pub(super) fn on_loaded(&mut self) {
-        self.at_feed = None;
+        self.queued_version = None;
     }
 
     /// Reads the latest state machine version from the log, and activates it once its record is
     /// both committed and queued for applying.
     ///
     /// `fed` is the offset up to which batches have been queued.
-    pub(super) fn follow(&mut self, cx: &Context, fed: Offset, committed: Offset) {
+    pub(super) fn sync_with_log(&mut self, cx: &Context, fed: Offset, committed: Offset) {
         let Some(log) = cx.replica.derived_state() else {
             return;
         };
@@ -65,20 +65,20 @@ impl Versions {
             self.active = self.active.max(version);
             // A state machine with its own storage can be ahead of the log, and so past a later
             // version record.
-            self.at_feed = (fed <= committed && version > 0).then_some(version);
+            self.queued_version = (fed <= committed && version > 0).then_some(version);
         }
     }
 
     /// Returns the state machine version in effect after the last batch queued for applying, if
     /// known.
-    pub(super) fn exact(&self) -> Option<u16> {
-        self.at_feed
+    pub(super) fn known_queued_version(&self) -> Option<u16> {
+        self.queued_version
     }
 
     /// Asks the state machine's thread to take a snapshot. Returns `false` instead if the required
     /// snapshot format version is unknown or unsupported.
-    pub(super) fn order_save(&self, cx: &mut Context) -> bool {
-        let Some(version) = self.to_save(cx) else {
+    pub(super) fn request_snapshot(&self, cx: &mut Context) -> bool {
+        let Some(version) = self.snapshot_version(cx) else {
             return false;
         };
         cx.out.order(Step::Save(version));
@@ -90,7 +90,7 @@ impl Versions {
     ///
     /// Guessing is unsafe: too old a format could lose data, and older binaries cannot load too new
     /// a format.
-    fn to_save(&self, cx: &Context) -> Option<u16> {
+    fn snapshot_version(&self, cx: &Context) -> Option<u16> {
         let spec = &cx.setup.spec;
         let Some(oldest) = spec.oldest_version else {
             return Some(spec.version);
@@ -98,7 +98,7 @@ impl Versions {
         let logged = cx.replica.logged_machine()?.lowest_version;
         let saved = cx.replica.snapshot().and_then(|info| info.state);
         let is_safe = logged <= oldest || saved.is_some_and(|saved| saved.version >= logged);
-        let version = self.at_feed.or(is_safe.then_some(logged))?;
+        let version = self.queued_version.or(is_safe.then_some(logged))?;
         (version >= oldest).then_some(version)
     }
 

@@ -11,12 +11,12 @@ use std::collections::VecDeque;
 
 /// The `apply` time that sizes the minimum flow control window: the window holds as many proposals
 /// as can be applied in this time.
-const BASE_NS: u64 = 500_000_000;
+const BASE_APPLY_TIME_NS: u64 = 500_000_000;
 /// Cap on the number of outstanding proposals that is derived from the mean `apply` time. It is
 /// needed because future commands may be much slower than past ones.
-const BASE_MAX: u64 = 256;
+const BASE_WINDOW_MAX: u64 = 256;
 /// The minimum flow control window, in proposals, until the first `apply` has been timed.
-const BASE_UNMEASURED: u64 = 4;
+const INITIAL_WINDOW: u64 = 4;
 /// How long each applied proposal enlarges the flow control window by one slot. Twice the commit
 /// latency is added to this time.
 const CREDIT_MS: u64 = 100;
@@ -27,8 +27,10 @@ const CREDIT_STEP_MS: u64 = 10;
 
 /// Returns the minimum size of the flow control window, in proposals, given a mean `apply` time of
 /// `apply_ns`.
-pub(super) fn base(apply_ns: Option<u64>) -> usize {
-    apply_ns.map_or(BASE_UNMEASURED, |ns| (BASE_NS / ns).clamp(1, BASE_MAX)) as usize
+pub(super) fn base_window(apply_ns: Option<u64>) -> usize {
+    apply_ns.map_or(INITIAL_WINDOW, |ns| {
+        (BASE_APPLY_TIME_NS / ns).clamp(1, BASE_WINDOW_MAX)
+    }) as usize
 }
 
 #[derive(Default)]
@@ -84,7 +86,7 @@ impl Window {
     /// Returns whether the flow control window has space for another proposal. `base` is the
     /// minimum window size, and `uncommitted` is the number of accepted proposals that have yet to
     /// commit.
-    pub(super) fn has_room(&self, base: usize, uncommitted: usize) -> bool {
+    pub(super) fn has_capacity(&self, base: usize, uncommitted: usize) -> bool {
         uncommitted + self.committed.len() < base + self.credit
     }
 
@@ -122,7 +124,7 @@ mod tests {
             work_ns = (committed * apply_ns).min(work_ns + 1_000_000);
             longest_ms = longest_ms.max((committed * apply_ns - work_ns) / 1_000_000);
             window.advance(now, Offset((work_ns / apply_ns) as i64));
-            while window.has_room(base(Some(apply_ns)), in_flight.len()) {
+            while window.has_capacity(base_window(Some(apply_ns)), in_flight.len()) {
                 in_flight.push_back(now);
             }
         }

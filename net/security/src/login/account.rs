@@ -1,22 +1,26 @@
 //! The client side of SASL authentication.
 
-use super::scram::{ClientExchange, Credential, Hash, Salting};
+use super::scram::{ClientExchange, Credential, Hash, HashParams};
 use super::{Mechanism, hashing};
 use crate::SecurityError;
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The maximum number of salted passwords that a node caches for authenticating to its peers.
-const HASHED_MAX: usize = 64;
+const CACHED_PASSWORDS_MAX: usize = 64;
 
 /// A cache of `(password, hash parameters, salted password)` entries, newest first.
-static HASHED: Mutex<Vec<(String, Salting, Vec<u8>)>> = Mutex::new(Vec::new());
+static SALTED_PASSWORD_CACHE: Mutex<Vec<(String, HashParams, Vec<u8>)>> = Mutex::new(Vec::new());
 
 /// Returns the cached salted password. On a miss, schedules hashing on the worker thread for the
 /// next attempt.
-fn cached_salted_password(password: &str, way: Salting) -> Option<Vec<u8>> {
-    let known = || HASHED.lock().unwrap_or_else(PoisonError::into_inner);
-    let find = move |password: &str, way: &Salting| {
+fn cached_salted_password(password: &str, way: HashParams) -> Option<Vec<u8>> {
+    let known = || {
+        SALTED_PASSWORD_CACHE
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    };
+    let find = move |password: &str, way: &HashParams| {
         let known = known();
         let found = known.iter().find(|one| one.0 == password && one.1 == *way);
         found.map(|one| one.2.clone())
@@ -24,11 +28,11 @@ fn cached_salted_password(password: &str, way: Salting) -> Option<Vec<u8>> {
     let found = find(password, &way);
     if found.is_none() {
         let password = password.to_owned();
-        hashing::later(move || {
+        hashing::run_on_hashing_thread(move || {
             if find(&password, &way).is_none() {
                 let salted = way.of(&password);
                 let mut known = known();
-                known.truncate(HASHED_MAX - 1);
+                known.truncate(CACHED_PASSWORDS_MAX - 1);
                 known.insert(0, (password, way, salted));
             }
         });
@@ -183,7 +187,7 @@ impl ClientLogin {
             return exchange.check(message).map(|()| None);
         }
         let password = &self.account.password;
-        let salted = |way: Salting| {
+        let salted = |way: HashParams| {
             if !self.is_on_loop {
                 return Ok(way.of(password));
             }
@@ -191,7 +195,7 @@ impl ClientLogin {
             self.lacks_hash = salted.is_none();
             salted.ok_or_else(|| SecurityError::new("the password is not hashed yet"))
         };
-        exchange.answer(message, salted).map(Some)
+        exchange.client_final_message(message, salted).map(Some)
     }
 }
 
@@ -215,7 +219,7 @@ mod tests {
             server.finish(&last?).unwrap()
         };
         assert_eq!(try_login(), None);
-        hashing::later(|| ()).recv().unwrap();
+        hashing::run_on_hashing_thread(|| ()).recv().unwrap();
         assert!(try_login().is_some());
     }
 

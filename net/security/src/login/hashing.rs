@@ -7,7 +7,9 @@ pub(crate) static WORKER: Worker = Worker::named("passwords");
 
 /// Runs `work` on the hashing thread. If the queue is full, the receiver disconnects without a
 /// result.
-pub(crate) fn later<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Receiver<T> {
+pub(crate) fn run_on_hashing_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Receiver<T> {
     let (sender, result) = sync_channel(1);
     WORKER.queue(move || drop(sender.send(work())));
     result

@@ -270,7 +270,7 @@ pub(crate) struct ServerExchange {
     /// The base64-encoded GS2 header, such as `n,,`.
     binding: String,
     /// The client-first-bare and server-first messages, which start the signed `AuthMessage`.
-    opening: String,
+    auth_message_prefix: String,
 }
 
 impl ServerExchange {
@@ -304,7 +304,7 @@ impl ServerExchange {
             client_nonce,
             nonce,
             binding,
-            opening: format!("{bare},{response}"),
+            auth_message_prefix: format!("{bare},{response}"),
         };
         Ok((exchange, response.into_bytes()))
     }
@@ -322,7 +322,7 @@ impl ServerExchange {
             return Err(broken());
         }
         let proof = bytes_of(last, 'p')?;
-        let message = format!("{},{bare}", self.opening);
+        let message = format!("{},{bare}", self.auth_message_prefix);
         let signature = self
             .hash
             .hmac(&self.credential.stored_key, message.as_bytes());
@@ -338,13 +338,13 @@ impl ServerExchange {
 
 /// The password hashing parameters sent by the server.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Salting {
+pub(crate) struct HashParams {
     hash: Hash,
     salt: Vec<u8>,
     iterations: u32,
 }
 
-impl Salting {
+impl HashParams {
     pub(crate) fn of(&self, password: &str) -> Vec<u8> {
         self.hash.salted(password, &self.salt, self.iterations)
     }
@@ -376,10 +376,10 @@ impl ClientExchange {
     }
 
     /// Builds the client-final message from the server-first message. `salted` hashes the password.
-    pub(crate) fn answer(
+    pub(crate) fn client_final_message(
         &mut self,
         first: &[u8],
-        salted: impl FnOnce(Salting) -> Result<Vec<u8>, SecurityError>,
+        salted: impl FnOnce(HashParams) -> Result<Vec<u8>, SecurityError>,
     ) -> Result<Vec<u8>, SecurityError> {
         let first = text(first)?;
         let iterations: u32 = field(first, 'i')?.parse().map_err(|_| broken())?;
@@ -393,7 +393,7 @@ impl ClientExchange {
                  required to protect the password"
             )));
         }
-        let salted = salted(Salting {
+        let salted = salted(HashParams {
             hash: self.hash,
             salt: bytes_of(first, 's')?,
             iterations,
@@ -447,7 +447,7 @@ mod tests {
         let first = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                      s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
         let last = client
-            .answer(first.as_bytes(), |way| Ok(way.of("pencil")))
+            .client_final_message(first.as_bytes(), |way| Ok(way.of("pencil")))
             .unwrap();
         let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                         p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
@@ -466,7 +466,8 @@ mod tests {
         };
         let (server, first) = ServerExchange::begin(hash, &client.first(), find)?;
         assert_eq!(server.user, user);
-        let last = server.finish(&client.answer(&first, |way| Ok(way.of(password)))?)?;
+        let last =
+            server.finish(&client.client_final_message(&first, |way| Ok(way.of(password)))?)?;
         last.map_or(Ok(false), |last| client.check(&last).map(|()| true))
     }
 

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The maximum number of real users whose salt length and iteration count are imitated when a fake
 /// credential is made for an unknown user.
-const MODELS_MAX: usize = 64;
+const DECOY_TEMPLATES_MAX: usize = 64;
 
 /// The users and SCRAM credentials parsed from a users file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -77,7 +77,7 @@ fn time_line(text: &str) -> Option<(&str, i64)> {
 
 /// Returns the `# set at` comment lines for the users file, one for each user that gets a new
 /// password in `changes`.
-pub(crate) fn time_lines(changes: &[UserChange], now_ms: i64) -> String {
+pub(crate) fn timestamp_comments(changes: &[UserChange], now_ms: i64) -> String {
     let line = |change: &UserChange| match change {
         UserChange::Set(name, ..) => Some(format!("{SET_AT}{now_ms}: {name}\n")),
         UserChange::Remove(..) => None,
@@ -187,8 +187,8 @@ impl Passwords for Users {
     fn decoy(&self, name: &str, hash: Hash) -> Credential {
         let any = self.credentials.values().flat_map(BTreeMap::values).next();
         let (secret, number) = any.map(|any| any.secret_for(name)).unwrap_or_default();
-        let mut models = self.credentials.values().take(MODELS_MAX);
-        let model = models.nth(number % self.credentials.len().clamp(1, MODELS_MAX));
+        let mut models = self.credentials.values().take(DECOY_TEMPLATES_MAX);
+        let model = models.nth(number % self.credentials.len().clamp(1, DECOY_TEMPLATES_MAX));
         let model = model.and_then(|of_user| of_user.get(&hash));
         Credential::for_unknown_user(&secret, name, model)
     }

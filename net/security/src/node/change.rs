@@ -120,22 +120,22 @@ pub fn user_changes(
 }
 
 /// The Kafka error code and reason for rejecting a credential change.
-type UserFault = (ErrorCode, SecurityError);
+type CredentialError = (ErrorCode, SecurityError);
 
-fn hash_of(code: i8) -> Result<Hash, UserFault> {
+fn hash_of(code: i8) -> Result<Hash, CredentialError> {
     let known = Hash::ALL.into_iter().find(|hash| hash.code() == code);
     let fault = || SecurityError::new("the SCRAM mechanism is unknown");
     known.ok_or_else(|| (ErrorCode::UNSUPPORTED_SASL_MECHANISM, fault()))
 }
 
-pub(super) fn password_removal(one: &ScramDeletion) -> Result<UserChange, UserFault> {
+pub(super) fn password_removal(one: &ScramDeletion) -> Result<UserChange, CredentialError> {
     Ok(UserChange::Remove(
         one.name.clone(),
         hash_of(one.mechanism)?,
     ))
 }
 
-pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, UserFault> {
+pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, CredentialError> {
     let hash = hash_of(one.mechanism)?;
     let unacceptable = |error| (ErrorCode::UNACCEPTABLE_CREDENTIAL, error);
     let iterations = u32::try_from(one.iterations).unwrap_or_default();

@@ -65,11 +65,11 @@ struct Session {
     /// The peer's node ID, if it has identified itself as a node.
     node: Option<NodeId>,
     /// The deadline for reauthentication.
-    until: Option<Instant>,
+    reauthenticate_at: Option<Instant>,
     logins: u32,
     /// The log offset at which the authenticated user was created. It is used to detect that the
     /// user has been deleted and recreated.
-    since: Option<i64>,
+    user_created_offset: Option<i64>,
     /// The background job that the latest response is waiting for.
     pending: Option<Pending>,
 }
@@ -89,9 +89,9 @@ impl ConnectionSecurity {
             rights: Rights::default(),
             generation: 0,
             node: None,
-            until: None,
+            reauthenticate_at: None,
             logins: 0,
-            since: None,
+            user_created_offset: None,
             pending: None,
         };
         let known = Some(Box::new(known));
@@ -147,7 +147,7 @@ impl ConnectionSecurity {
         self.known
             .as_ref()
             .map_or_else(Access::default, |known| Access {
-                further_listener: known.gate.further_listener(),
+                further_listener: known.gate.extra_listener_index(),
                 hides_topics: known.is_client()
                     && !known.rights.has(Resource::Topic, Operation::Describe),
                 is_node: known.node.is_some() && known.speaks_for_node(),
@@ -172,7 +172,7 @@ impl ConnectionSecurity {
             principal: name,
             former_principal: former,
             host: known.host.to_string(),
-            user_since: known.since.unwrap_or(-1),
+            user_since: known.user_created_offset.unwrap_or(-1),
         })
     }
 
@@ -185,7 +185,7 @@ impl ConnectionSecurity {
             let guard = &known.gate.guard;
             let rights = match &known.principal {
                 Some(principal) if known.generation != guard.generation() => {
-                    guard.rights_of_sender((principal, known.host), known.since)
+                    guard.rights_of_sender((principal, known.host), known.user_created_offset)
                 }
                 _ => known.rights,
             };
@@ -280,7 +280,7 @@ impl ConnectionSecurity {
     #[must_use]
     pub fn is_excused(&self) -> bool {
         let known = self.known.as_ref();
-        known.is_some_and(|known| known.gate.takes_plain())
+        known.is_some_and(|known| known.gate.accepts_plaintext())
             && self.channel.is_open()
             && !self.channel.is_encrypted()
     }
@@ -321,7 +321,7 @@ impl Session {
                         .on_node_refused(now, process.node_id, self.host, error);
                 }
             })?;
-        if self.until.is_some_and(|until| now >= until) {
+        if self.reauthenticate_at.is_some_and(|until| now >= until) {
             return Err(SecurityError::new(
                 "its login has expired (connections.max.reauth.ms), and it did not log in again",
             ));
@@ -418,7 +418,7 @@ impl Session {
         {
             self.logins = login.count();
             let lifetime_ms = login.lifetime_ms();
-            self.until = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms));
+            self.reauthenticate_at = (lifetime_ms > 0).then(|| now.plus_ms(lifetime_ms));
         }
     }
 
@@ -433,7 +433,7 @@ impl Session {
                 Some(login) => login.user().map(Principal::user),
                 None => Some(self.principal_of(channel)?),
             };
-            self.since = login.and_then(Login::since);
+            self.user_created_offset = login.and_then(Login::user_created_offset);
         }
         match self.gate.guard.generation() {
             generation if generation == self.generation => Ok(()),
@@ -445,10 +445,14 @@ impl Session {
     fn check_again(&mut self, channel: &mut Channel, generation: u64) -> Result<(), SecurityError> {
         let guard = &self.gate.guard;
         if let Some(side) = &guard.state.load().listeners.gates[self.gate.index].tls {
-            channel.review_client(side)?;
+            channel.revalidate_client(side)?;
         }
         if let Some(principal) = &self.principal {
-            self.rights = guard.admit(self.gate.listener(), (principal, self.host), self.since)?;
+            self.rights = guard.admit(
+                self.gate.listener(),
+                (principal, self.host),
+                self.user_created_offset,
+            )?;
             self.generation = generation;
         }
         Ok(())

@@ -33,9 +33,10 @@ impl Guard {
         tables: Option<&AccessTables>,
         has_records: bool,
     ) -> Result<(), SecurityError> {
-        self.seen().is_established = has_records;
-        let has_run_without_rules = has_records && self.seen().missing.has_run_without_rules;
-        self.seen().missing.has_run_without_rules = has_run_without_rules;
+        self.observations().is_established = has_records;
+        let has_run_without_rules =
+            has_records && self.observations().missing.has_run_without_rules;
+        self.observations().missing.has_run_without_rules = has_run_without_rules;
         self.check_log(tables, has_run_without_rules)?;
         self.check_replicated(tables)?;
         if self.settings.allows_downgrade() {
@@ -69,7 +70,7 @@ impl Guard {
         has_run_without_rules: bool,
     ) -> Result<(), SecurityError> {
         let mut needed = Protection::of_log(tables);
-        needed.rules &= !has_run_without_rules;
+        needed.has_authorizer &= !has_run_without_rules;
         needed.check(&self.settings, "the log has")
     }
 
@@ -107,10 +108,10 @@ impl Guard {
         if self.settings.rules_file.is_some() || self.settings.allows_downgrade() {
             return None;
         }
-        let cause = if Protection::of_log(self.view.load().tables()).rules {
+        let cause = if Protection::of_log(self.view.load().tables()).has_authorizer {
             "the log has ACLs".to_owned()
         } else {
-            let seen = self.seen();
+            let seen = self.observations();
             format!(
                 "node {} has ACLs",
                 seen.missing.voter_with_authorizer(&seen.voters)?
@@ -138,14 +139,14 @@ impl Guard {
     #[doc(hidden)]
     pub fn check_replicated(&self, tables: Option<&AccessTables>) -> Result<(), SecurityError> {
         if self.is_locked() {
-            self.check_demanded()?;
+            self.check_required_authentication()?;
         }
         let Some(tables) = tables.filter(|_| !self.has_users_or_rules()) else {
             return Ok(());
         };
         let mut needed = Protection::of_log(Some(tables));
         // A quorum without any user can only have imported its files for an authorizer.
-        needed.rules |= !needed.users && Tables(tables).has(IN_USE);
+        needed.has_authorizer |= !needed.users && Tables(tables).has(IN_USE);
         needed.check(&self.settings, "the log has")
     }
 }

@@ -18,7 +18,7 @@ mod denials;
 
 use super::change::Change;
 use super::logged::lists;
-use super::logged::marker::rules_at_switch;
+use super::logged::marker::rules_at_import;
 use super::logged::view::View;
 use super::protection::Protection;
 use super::restored::finish_restore;
@@ -64,13 +64,13 @@ pub(super) struct Observations {
     pub(super) missing: Missing,
     pub(super) lockout_status: LockoutStatus,
     /// The authentication of other nodes that this node's settings fall short of.
-    pub(super) demanded: Protection,
+    pub(super) unmet_authentication: Protection,
     /// Whether the log already had records when this node started.
     pub(super) is_established: bool,
     /// The first error from the last reload.
-    file_fault: Option<String>,
+    reload_error: Option<String>,
     /// A description of how the security files differ from the log.
-    notice: Option<String>,
+    drift_notice: Option<String>,
 }
 
 /// A queued file change, with the channel that receives the result once the change is in effect.
@@ -92,7 +92,7 @@ pub struct Guard {
     /// The version number of the security state. It increases when the files are reloaded, when the
     /// log's users or ACL rules change, and when the node starts or stops refusing clients.
     generation: AtomicU64,
-    seen: Mutex<Observations>,
+    observations: Mutex<Observations>,
     pub(super) changes: Mutex<Option<SyncSender<QueuedChange>>>,
     /// The directory in which the node records which security files it has loaded.
     pub(super) data_dir: Option<PathBuf>,
@@ -114,7 +114,7 @@ impl Guard {
         problems: Problems,
         data_dir: Option<PathBuf>,
     ) -> Result<Arc<Self>, SecurityError> {
-        let rules_at_switch = data_dir.as_deref().and_then(rules_at_switch);
+        let rules_at_switch = data_dir.as_deref().and_then(rules_at_import);
         let state = State::load(&settings, rules_at_switch.is_some())?;
         let guard = Self {
             peers: state.listeners.peers.clone(),
@@ -125,7 +125,7 @@ impl Guard {
             authorizer_checksum: authorizer_checksum(&settings),
             settings,
             generation: AtomicU64::new(1),
-            seen: Mutex::default(),
+            observations: Mutex::default(),
             changes: Mutex::default(),
             data_dir,
             is_locked: AtomicBool::new(false),
@@ -134,21 +134,24 @@ impl Guard {
             problems,
         };
 
-        guard.seen().missing.lacks_authorizer = guard.settings.rules_file.is_none();
-        guard.seen().missing.allows_downgrade = guard.settings.allows_downgrade();
+        guard.observations().missing.lacks_authorizer = guard.settings.rules_file.is_none();
+        guard.observations().missing.allows_downgrade = guard.settings.allows_downgrade();
         if let Some(dir) = &guard.data_dir {
-            guard.seen().missing.has_run_without_rules =
+            guard.observations().missing.has_run_without_rules =
                 Protection::has_run_without_rules(&guard.settings, dir);
             finish_restore(&guard.settings, dir)?;
             guard.check_directory(dir)?;
-            guard.seen().missing.loaded = FileSet::loaded_in(dir);
+            guard.observations().missing.loaded = FileSet::loaded_in(dir);
         } else {
             // No raft loop will name a leader.
             let id = guard.settings.node_id;
-            guard.seen().missing.on_tick(Instant(0), id, Some(id));
+            guard
+                .observations()
+                .missing
+                .on_tick(Instant(0), id, Some(id));
         }
         guard.note_files();
-        if let Some(doubt) = &guard.state().listeners.doubt {
+        if let Some(doubt) = &guard.state().listeners.certificate_warning {
             tracing::warn!("{doubt}");
         }
         guard.state().warn_of_open_cluster();
@@ -206,12 +209,15 @@ impl Guard {
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
         let (known, view) = (&self.known_voters(), self.view.load_full());
-        let logged = view.tables();
-        let voters = Voters { known, logged };
-        let (state, faults) = self.state().again(&self.settings, voters);
+        let logged_access = view.tables();
+        let voters = Voters {
+            known,
+            logged_access,
+        };
+        let (state, faults) = self.state().reloaded(&self.settings, voters);
         self.peers.renew(&state.listeners.peers);
         self.state.store(Arc::new(state));
-        self.seen().file_fault = faults.first().map(ToString::to_string);
+        self.observations().reload_error = faults.first().map(ToString::to_string);
         self.note_files();
         self.raise_generation();
         faults
@@ -227,19 +233,20 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn load_fault(&self) -> Option<String> {
-        self.file_fault().or_else(|| self.seen().notice.clone())
+        self.reload_error()
+            .or_else(|| self.observations().drift_notice.clone())
     }
 
     pub(super) fn set_notice(&self, notice: Option<String>) {
-        let before = std::mem::replace(&mut self.seen().notice, notice.clone());
+        let before = std::mem::replace(&mut self.observations().drift_notice, notice.clone());
         if let Some(notice) = notice.filter(|notice| before.as_ref() != Some(notice)) {
             tracing::error!("{notice}");
         }
     }
 
     /// Returns the reload error that keeps an older version of a file in use, if any.
-    pub(super) fn file_fault(&self) -> Option<String> {
-        let fault = self.seen().file_fault.clone()?;
+    pub(super) fn reload_error(&self) -> Option<String> {
+        let fault = self.observations().reload_error.clone()?;
         Some(format!(
             "a changed file could not be loaded, so its previous contents remain in effect, and \
              the next start may fail: {fault}"
@@ -252,7 +259,7 @@ impl Guard {
     pub fn expiry_fault(&self) -> Option<String> {
         let state = self.state();
         let mut expiries = state.listeners.expiries.iter();
-        let (listener, _) = expiries.find(|(_, expiry)| expiry.own_s < now_s())?;
+        let (listener, _) = expiries.find(|(_, expiry)| expiry.own_expiry_s < now_s())?;
         Some(format!(
             "the certificate of listener {listener} has expired. Replace the file, or the next \
              start fails"
@@ -261,8 +268,15 @@ impl Guard {
 
     /// Validates `text` as the new contents of the ACL file.
     pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
-        let (known, logged) = (&self.known_voters(), None);
-        (self.state()).check_rules(&self.settings, text, Voters { known, logged })
+        let (known, logged_access) = (&self.known_voters(), None);
+        (self.state()).check_rules(
+            &self.settings,
+            text,
+            Voters {
+                known,
+                logged_access,
+            },
+        )
     }
 
     /// Rejects a credential change that would prevent nodes from authenticating to each other.
@@ -271,8 +285,10 @@ impl Guard {
         (self.state()).check_user_change(&self.settings, change, &self.known_voters())
     }
 
-    pub(super) fn seen(&self) -> MutexGuard<'_, Observations> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(super) fn observations(&self) -> MutexGuard<'_, Observations> {
+        self.observations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the settings for connecting to peers. They pick up reloaded certificates
@@ -310,14 +326,16 @@ impl Guard {
 
     /// Records the current voters, so that changes that would lock them out can be rejected.
     pub fn know_voters(&self, voters: impl Iterator<Item = NodeId>) {
-        let mut seen = self.seen();
+        let mut seen = self.observations();
         seen.voters = voters.collect();
         self.review(&mut seen);
     }
 
     #[doc(hidden)]
     pub fn note_node(&self, node: NodeId, principal: &Principal, host: IpAddr) {
-        self.seen().nodes.insert(node, (principal.clone(), host));
+        self.observations()
+            .nodes
+            .insert(node, (principal.clone(), host));
     }
 
     /// Reports that a connection from `host` was refused, if it claimed to be from the voter
@@ -329,7 +347,7 @@ impl Guard {
         host: IpAddr,
         error: &SecurityError,
     ) {
-        if node != self.settings.node_id && self.seen().voters.contains(&node) {
+        if node != self.settings.node_id && self.observations().voters.contains(&node) {
             let text = format!("its connection was refused: {error}");
             self.problems.report(
                 now,
@@ -366,14 +384,14 @@ impl Guard {
 
     /// Returns another voter whose principal is unknown because it has not connected yet.
     pub(super) fn unknown_voter(&self) -> Option<NodeId> {
-        let seen = self.seen();
+        let seen = self.observations();
         let is_unknown = |id: &NodeId| *id != self.settings.node_id && !seen.nodes.contains_key(id);
         seen.voters.iter().copied().find(is_unknown)
     }
 
     /// Returns the principal and the address with which `node` last connected.
     pub(super) fn identity_of(&self, node: NodeId) -> Option<(Principal, IpAddr)> {
-        self.seen().nodes.get(&node).cloned()
+        self.observations().nodes.get(&node).cloned()
     }
 
     /// Returns whether `voter` last reported the same security files and authorizer settings as
@@ -381,7 +399,7 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn has_same_settings(&self, voter: NodeId) -> Option<bool> {
-        let (files, authorizer) = *self.seen().checksums.get(&voter)?;
+        let (files, authorizer) = *self.observations().checksums.get(&voter)?;
         // Older releases send 0 for a checksum that they lack.
         Some(
             [0, self.checksum()].contains(&files)
@@ -391,7 +409,7 @@ impl Guard {
 
     /// Returns the voters that have connected, with their principals and addresses.
     pub(super) fn known_voters(&self) -> Vec<KnownVoter> {
-        let seen = self.seen();
+        let seen = self.observations();
         let nodes = seen.nodes.iter();
         nodes
             .filter(|(node, _)| seen.voters.contains(node))
@@ -412,7 +430,7 @@ impl Guard {
     ) {
         let differs = |own: i64, other: i64| own != 0 && other != 0 && own != other;
         let has_other_files = differs(self.checksum(), files);
-        let mut seen = self.seen();
+        let mut seen = self.observations();
         if seen.voters.contains(&node) {
             seen.checksums.insert(node, (files, authorizer));
         }
@@ -459,13 +477,13 @@ impl Gate {
     }
 
     /// Returns whether this listener still accepts plaintext connections from peers.
-    pub(super) fn takes_plain(&self) -> bool {
+    pub(super) fn accepts_plaintext(&self) -> bool {
         let settings = &self.guard.settings;
         settings.takes_plain_peers && self.listener().kind == ListenerKind::Controller
     }
 
     /// Returns this listener's index if it is a client listener other than the first.
-    pub(super) fn further_listener(&self) -> Option<u16> {
+    pub(super) fn extra_listener_index(&self) -> Option<u16> {
         let mut before = self.guard.settings.listeners[..self.index].iter();
         let is_client = |one: &ListenerSettings| one.kind == ListenerKind::Client;
         (is_client(self.listener()) && before.any(is_client))
@@ -483,7 +501,7 @@ impl Gate {
         let state = self.guard.state();
         let gate = &state.listeners.gates[self.index];
         let channel = match &gate.tls {
-            Some(config) if self.takes_plain() => Channel::either(config),
+            Some(config) if self.accepts_plaintext() => Channel::either(config),
             Some(config) => Channel::listener(config)?,
             None => Channel::default(),
         };

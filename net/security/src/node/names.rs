@@ -32,8 +32,8 @@ impl NameRules {
             } else {
                 let fault = || SecurityError::new(format!("{rest:?} is not RULE:PATTERN/NAME/"));
                 let after = rest.strip_prefix("RULE:").ok_or_else(fault)?;
-                let (pattern, after) = until_slash(after).ok_or_else(fault)?;
-                let (by, after) = until_slash(after).ok_or_else(fault)?;
+                let (pattern, after) = split_at_slash(after).ok_or_else(fault)?;
+                let (by, after) = split_at_slash(after).ok_or_else(fault)?;
                 let (case, after): (fn(&str) -> String, _) = match after.as_bytes().first() {
                     Some(b'L') => (str::to_lowercase, &after[1..]),
                     Some(b'U') => (str::to_uppercase, &after[1..]),
@@ -45,7 +45,7 @@ impl NameRules {
                 })?;
                 rules.push(NameRule::Replace {
                     pattern,
-                    by: with_braces(by),
+                    by: brace_capture_groups(by),
                     case,
                 });
                 after
@@ -60,7 +60,7 @@ impl NameRules {
 
     /// Returns the principal for a certificate, if a rule matches.
     pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
-        let user = |subject| self.short(subject).map(|name| format!("User:{name}"));
+        let user = |subject| self.map_subject(subject).map(|name| format!("User:{name}"));
         let (name, former) = (user(&details.subject), user(&details.former_subject));
         let name = name.or_else(|| former.clone())?;
         let former = former.filter(|former| *former != name);
@@ -68,7 +68,7 @@ impl NameRules {
     }
 
     /// Maps a subject to a user name, if a rule matches.
-    pub(super) fn short(&self, name: &str) -> Option<String> {
+    pub(super) fn map_subject(&self, name: &str) -> Option<String> {
         self.0.iter().find_map(|rule| match rule {
             NameRule::Default => Some(name.to_owned()),
             NameRule::Replace { pattern, by, case } => {
@@ -80,7 +80,7 @@ impl NameRules {
 }
 
 /// Splits `text` at the first unescaped slash.
-fn until_slash(text: &str) -> Option<(&str, &str)> {
+fn split_at_slash(text: &str) -> Option<(&str, &str)> {
     let mut is_escaped = false;
     for (at, c) in text.char_indices() {
         if c == '/' && !is_escaped {
@@ -93,7 +93,7 @@ fn until_slash(text: &str) -> Option<(&str, &str)> {
 
 /// Rewrites `$1` as `${1}`, so that following letters are not parsed as part of the capture group's
 /// name.
-fn with_braces(by: &str) -> String {
+fn brace_capture_groups(by: &str) -> String {
     let mut text = String::new();
     let mut rest = by;
     while let Some(at) = rest.find('$') {
@@ -128,16 +128,16 @@ mod tests {
             ("cn=joe,OU=x", "JOE"),
             ("O=Example", "O=Example"),
         ] {
-            assert_eq!(rules.short(name).as_deref(), Some(short));
+            assert_eq!(rules.map_subject(name).as_deref(), Some(short));
         }
     }
 
     #[test]
     fn without_a_match_there_is_no_name() {
         let rules = NameRules::parse("RULE:^CN=(.*)$/$1/").unwrap();
-        assert_eq!(rules.short("O=x"), None);
+        assert_eq!(rules.map_subject("O=x"), None);
         let all = NameRules::parse("").unwrap();
-        assert_eq!(all.short("O=x").as_deref(), Some("O=x"));
+        assert_eq!(all.map_subject("O=x").as_deref(), Some("O=x"));
     }
 
     #[test]

@@ -39,7 +39,7 @@ impl Principal {
 const QUOTES: [(char, char); 5] = [('"', '"'), ('\'', '\''), ('“', '”'), ('‘', '’'), ('„', '“')];
 
 /// Strips the `User:` prefix, ignoring case.
-fn after_prefix(text: &str) -> Option<&str> {
+fn strip_user_prefix(text: &str) -> Option<&str> {
     let (kind, name) = text.split_once(':')?;
     let is_prefix = kind.trim_end().eq_ignore_ascii_case("user");
     is_prefix.then(|| name.trim_start())
@@ -91,7 +91,7 @@ fn has_wrong_case(name: &str) -> bool {
 }
 
 /// Returns whether `name` looks like a certificate subject but is not in Java's format.
-fn is_foreign_subject(name: &str) -> bool {
+fn is_non_java_subject(name: &str) -> bool {
     let name = name.replace("\\\\", "_");
     let name = name.replace("\\,", "_").replace("\\+", "_");
     let is_attribute = |part: &str| {
@@ -146,7 +146,7 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
         "has an unmatched quote"
     } else if is_denied && has_wrong_case(name) {
         "has the wrong case. Write CN=a,O=b, or ANONYMOUS"
-    } else if is_denied && is_foreign_subject(name) {
+    } else if is_denied && is_non_java_subject(name) {
         "is not a subject in Java's format. Leave out subject=, and write a comma in a value as \
          \\, and emailAddress as 1.2.840.113549.1.9.1=#HEX. The node logs the name of each denied \
          user"
@@ -160,13 +160,13 @@ fn likely_typo(name: &str, is_denied: bool) -> Option<&'static str> {
 /// # Errors
 /// Fails if the text is malformed or probably a typo.
 pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, String> {
-    let named = after_prefix(text);
+    let named = strip_user_prefix(text);
     let name = match (named.and_then(quoted), quoted(text)) {
         (Some(name), _) => name,
-        (None, Some(whole)) => after_prefix(whole).unwrap_or(whole),
+        (None, Some(whole)) => strip_user_prefix(whole).unwrap_or(whole),
         (None, None) => {
             let whole = without_comment(text);
-            let name = after_prefix(whole).unwrap_or(whole);
+            let name = strip_user_prefix(whole).unwrap_or(whole);
             let kind = whole.split_once(':').filter(|_| named.is_none());
             if kind.is_some_and(|(kind, _)| kind.chars().all(char::is_alphabetic)) {
                 return Err(format!(
@@ -188,7 +188,7 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
 }
 
 /// Formats a principal so that [`parse_principal`] reads it back, adding quotes if needed.
-pub(crate) fn written_principal(principal: &str, is_denied: bool) -> String {
+pub(crate) fn format_principal(principal: &str, is_denied: bool) -> String {
     match parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
         true => principal.to_owned(),
         false => format!(
@@ -259,7 +259,7 @@ mod tests {
             let principal = format!("User:{name}");
             assert!(parse_principal(&principal, true).is_err(), "{name}");
             assert_eq!(
-                parse_principal(&written_principal(&principal, true), true),
+                parse_principal(&format_principal(&principal, true), true),
                 Ok(principal)
             );
         }

@@ -37,7 +37,7 @@ const ALL_CLIENTS: u8 = 1 << 7;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Protection {
     /// An authorizer checks the rights of users.
-    pub rules: bool,
+    pub has_authorizer: bool,
     /// Some listener tells users apart.
     pub users: bool,
     /// A client listener tells users apart.
@@ -47,7 +47,7 @@ pub(super) struct Protection {
     /// Every controller listener requires a login or a certificate.
     pub peer_authentication: bool,
     /// Every client listener requires a login or a certificate, and there is at least one.
-    pub all_clients: bool,
+    pub authenticates_all_clients: bool,
 }
 
 impl Protection {
@@ -56,14 +56,14 @@ impl Protection {
         let has_authentication =
             |kind| listeners(settings, kind).any(|listener| !admits_anyone(settings, listener));
         Self {
-            rules: settings.rules_file.is_some(),
+            has_authorizer: settings.rules_file.is_some(),
             users: settings.has_login(),
             client_users: listeners(settings, ListenerKind::Client)
                 .any(|listener| listener.protocol.has_login()),
             client_authentication: has_authentication(ListenerKind::Client),
             peer_authentication: has_authentication(ListenerKind::Controller)
                 && open_listener(settings, ListenerKind::Controller).is_none(),
-            all_clients: has_authentication(ListenerKind::Client)
+            authenticates_all_clients: has_authentication(ListenerKind::Client)
                 && open_listener(settings, ListenerKind::Client).is_none(),
         }
     }
@@ -71,21 +71,21 @@ impl Protection {
     /// Encodes the protection that a restored copy of the log needs.
     pub(super) fn flags(self) -> u8 {
         let flag = |is_on: bool, flag| if is_on { flag } else { 0 };
-        flag(self.rules, RULES)
+        flag(self.has_authorizer, RULES)
             | flag(self.client_users, CLIENT_USERS)
             | flag(self.client_authentication, CLIENT_AUTHENTICATION)
             | flag(self.peer_authentication, PEER_AUTHENTICATION)
-            | flag(self.all_clients, ALL_CLIENTS)
+            | flag(self.authenticates_all_clients, ALL_CLIENTS)
     }
 
     pub(super) fn from_flags(flags: u8) -> Self {
         Self {
-            rules: flags & RULES != 0,
+            has_authorizer: flags & RULES != 0,
             users: false,
             client_users: flags & CLIENT_USERS != 0,
             client_authentication: flags & CLIENT_AUTHENTICATION != 0,
             peer_authentication: flags & PEER_AUTHENTICATION != 0,
-            all_clients: flags & ALL_CLIENTS != 0,
+            authenticates_all_clients: flags & ALL_CLIENTS != 0,
         }
     }
 
@@ -94,13 +94,13 @@ impl Protection {
     pub(super) fn of_voter(flags: u8) -> Self {
         let Self {
             peer_authentication,
-            all_clients,
+            authenticates_all_clients,
             ..
         } = Self::from_flags(flags);
         Self {
-            client_authentication: all_clients,
+            client_authentication: authenticates_all_clients,
             peer_authentication,
-            all_clients,
+            authenticates_all_clients,
             ..Self::default()
         }
     }
@@ -142,7 +142,7 @@ impl Protection {
         let recorded = Self::recorded(settings, dir);
         settings.has_login()
             && recorded.users
-            && !recorded.rules
+            && !recorded.has_authorizer
             && record_dirs(settings, dir)
                 .iter()
                 .all(|dir| has_whole_record(dir))
@@ -155,7 +155,7 @@ impl Protection {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let FileSet { users, rules } = FileSet::loaded_in(dir);
                 return Self {
-                    rules,
+                    has_authorizer: rules,
                     users,
                     ..Self::default()
                 };
@@ -164,12 +164,12 @@ impl Protection {
         };
         let is_on = |name: &str| !text.lines().any(|line| line == format!("{name}=false"));
         Self {
-            rules: is_on("rules"),
+            has_authorizer: is_on("rules"),
             users: is_on("users"),
             client_users: is_on("client.users"),
             client_authentication: is_on("client.authentication"),
             peer_authentication: is_on("peer.authentication"),
-            all_clients: is_on("client.authentication") && is_on("all.clients"),
+            authenticates_all_clients: is_on("client.authentication") && is_on("all.clients"),
         }
     }
 
@@ -204,12 +204,12 @@ impl Protection {
             return Ok(());
         }
         let Self {
-            rules,
+            has_authorizer: rules,
             users,
             client_users,
             client_authentication,
             peer_authentication,
-            all_clients,
+            authenticates_all_clients: all_clients,
         } = self;
         let text = format!(
             "rules={rules}\nusers={users}\nclient.users={client_users}\n\
@@ -221,7 +221,7 @@ impl Protection {
 
     pub(super) fn of_log(tables: Option<&AccessTables>) -> Self {
         tables.map_or_else(Self::default, |tables| Self {
-            rules: tables.entry_count(AccessTable::Rules) > 0,
+            has_authorizer: tables.entry_count(AccessTable::Rules) > 0,
             users: tables.row_count(AccessTable::Users) > 0,
             ..Self::default()
         })
@@ -242,8 +242,8 @@ impl Protection {
             && configured.client_authentication
             && trusts_anonymous(settings);
         let opened = open_listener(settings, ListenerKind::Client)
-            .filter(|_| self.all_clients && trusts_anonymous(settings));
-        let fault = if self.rules && !configured.rules {
+            .filter(|_| self.authenticates_all_clients && trusts_anonymous(settings));
+        let fault = if self.has_authorizer && !configured.has_authorizer {
             "ACLs, but authorizer.class.name is not set"
         } else if lacks_logins && !all_listeners_authenticate(settings) {
             "users, but clients need no login (listener.security.protocol.map)"

@@ -7,7 +7,7 @@
 use super::change::Change;
 use super::guard::{Guard, QueuedChange};
 use super::logged::drift::DriftDetector;
-use super::rewrite::{changed, rewrite};
+use super::rewrite::{apply_change, rewrite};
 use super::state::State;
 use crate::SecurityError;
 use crate::tls::reload::{ReloadSchedule, WARN_DAYS};
@@ -53,7 +53,7 @@ pub struct Reloader {
     changes: Receiver<QueuedChange>,
     schedule: ReloadSchedule,
     /// The errors of the previous load, kept to avoid logging them repeatedly.
-    faults: Vec<String>,
+    previous_errors: Vec<String>,
     drift: DriftDetector,
     idle_iterations: u32,
 }
@@ -68,7 +68,7 @@ impl Reloader {
             guard,
             changes,
             schedule: ReloadSchedule::default(),
-            faults: Vec::new(),
+            previous_errors: Vec::new(),
             drift: DriftDetector::default(),
             idle_iterations: 0,
         }
@@ -118,7 +118,7 @@ impl Reloader {
         let faults = self.guard.reload();
         let faults: Vec<String> = faults.iter().map(ToString::to_string).collect();
         self.schedule.on_loaded(faults.is_empty());
-        if !has_changed && faults == self.faults {
+        if !has_changed && faults == self.previous_errors {
             return;
         }
         for error in &faults {
@@ -144,7 +144,7 @@ impl Reloader {
             true => tracing::info!("loaded certificates, users and rules: {}", summary(&state)),
             false => tracing::info!("in use now: {}", summary(&state)),
         }
-        self.faults = faults;
+        self.previous_errors = faults;
     }
 
     fn write(&self, change: &Change) -> Result<(), SecurityError> {
@@ -153,10 +153,10 @@ impl Reloader {
         match (change, &settings.rules_file) {
             (Change::Users(changes), _) => rewrite(&settings.users_file, must_exist, |text| {
                 (changes.iter()).try_for_each(|change| self.guard.check_user_change(change))?;
-                changed(text, change)
+                apply_change(text, change)
             }),
             (Change::Rules(..), Some(path)) => rewrite(path, must_exist, |text| {
-                let new = changed(text, change)?;
+                let new = apply_change(text, change)?;
                 self.guard.check_rules(&new)?;
                 Ok(new)
             }),

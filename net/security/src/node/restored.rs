@@ -45,7 +45,7 @@ pub fn demand_rules<'a>(settings: &'a NodeSettings, dir: &Path) -> io::Result<Op
 #[doc(hidden)]
 pub fn note_restore(dir: &Path, saved: &SavedAccess) -> io::Result<()> {
     let mut needed = Protection::from_flags(saved.protection);
-    needed.rules |= saved.is_guarded;
+    needed.has_authorizer |= saved.is_guarded;
     let text = match needed.flags() {
         0 => String::new(),
         flags => format!("{flags}\n"),
@@ -90,7 +90,7 @@ pub(super) fn finish_restore(settings: &NodeSettings, dir: &Path) -> Result<(), 
         return Ok(());
     }
     let rules = Protection {
-        rules: true,
+        has_authorizer: true,
         ..Protection::default()
     };
     let needed = match fs::read_to_string(&note).as_deref().map(str::trim) {

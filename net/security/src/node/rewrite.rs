@@ -2,10 +2,10 @@
 //! processes.
 
 use super::change::Change;
-use super::logged::marker::check_file_counts;
+use super::logged::marker::check_file_is_in_effect;
 use super::unswitched::missing::FileSet;
 use crate::SecurityError;
-use crate::login::users::{UserChange, Users, changed_users, time_lines};
+use crate::login::users::{UserChange, Users, changed_users, timestamp_comments};
 use crate::node::rules::{changed_rules, parse_rules};
 use crate::tls::stores::now_ms;
 use quorate_properties::text_of;
@@ -21,7 +21,7 @@ const LOCK_TRIES: usize = 2_000;
 const LOCK_PAUSE: Duration = Duration::from_millis(5);
 
 /// Applies `change` to a file's text and validates the result.
-pub(super) fn changed(text: &str, change: &Change) -> Result<String, SecurityError> {
+pub(super) fn apply_change(text: &str, change: &Change) -> Result<String, SecurityError> {
     match change {
         Change::Users(changes) => {
             let new = changed_users(text, changes);
@@ -62,11 +62,12 @@ fn unknown_entry(text: &str, change: &Change) -> Result<Option<String>, Security
 /// previously loaded file is missing, or if the node would ignore the change because its log holds
 /// the users and rules.
 pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
-    check_file_counts(directory_of(path), change).map_err(|error| error.at(path.display()))?;
+    check_file_is_in_effect(directory_of(path), change)
+        .map_err(|error| error.at(path.display()))?;
     let loaded = FileSet::loaded_in(directory_of(path));
     // A node compares this time with that of the user's last change in the log.
     let times = match change {
-        Change::Users(changes) => time_lines(changes, now_ms()),
+        Change::Users(changes) => timestamp_comments(changes, now_ms()),
         Change::Rules(..) => String::new(),
     };
     rewrite(path, change.is_in(loaded), |text| {
@@ -74,7 +75,7 @@ pub fn change_file(path: &Path, change: &Change) -> Result<(), SecurityError> {
             Some(entry) => Err(SecurityError::new(format!(
                 "it has no {entry}, so nothing was changed"
             ))),
-            None => Ok(changed(text, change)? + &times),
+            None => Ok(apply_change(text, change)? + &times),
         }
     })
 }

@@ -2,7 +2,7 @@
 //! requests and the log.
 
 use super::change::{ALLOW, CLUSTER, CLUSTER_NAME, DENY, LITERAL, PREFIXED, TOPIC};
-use super::principal::written_principal;
+use super::principal::format_principal;
 use super::rules::{Pattern, Rule, applies_to_host};
 use quorate_wire::ApiResponse;
 use quorate_wire::create_acls::AclCreation;
@@ -68,7 +68,7 @@ impl fmt::Display for RuleRef<'_> {
             (_, name) if name == "*" || self.resource == CLUSTER => {}
             (_, name) => write!(f, ":{name}")?,
         }
-        let principal = written_principal(self.principal, self.is_deny);
+        let principal = format_principal(self.principal, self.is_deny);
         let host = self.host.map_or("*".to_owned(), |host| host.to_string());
         write!(f, " {host} {principal}")
     }
@@ -76,7 +76,7 @@ impl fmt::Display for RuleRef<'_> {
 
 impl<'a> RuleRef<'a> {
     /// Converts a protocol ACL entry, or returns `None` if it is invalid or unsupported.
-    pub(super) fn of_wire(wire: &'a AclCreation) -> Option<Self> {
+    pub(super) fn from_wire(wire: &'a AclCreation) -> Option<Self> {
         let is_known = [CLUSTER, TOPIC, GROUP].contains(&wire.resource_type)
             && [LITERAL, PREFIXED].contains(&wire.resource_pattern_type)
             && [ALLOW, DENY].contains(&wire.permission_type);
@@ -113,7 +113,7 @@ impl<'a> RuleRef<'a> {
 
     /// Returns whether the rule allows or denies CLUSTER_ACTION. A rule for ALL can deny it but
     /// cannot allow it.
-    pub(super) fn concerns_nodes(&self) -> bool {
+    pub(super) fn covers_cluster_action(&self) -> bool {
         self.is_for_nodes()
             || self.resource == CLUSTER && self.is_deny && self.operation == Operation::All
     }
@@ -159,7 +159,7 @@ fn parse_host(text: &str) -> Option<Option<IpAddr>> {
 #[doc(hidden)]
 #[must_use]
 pub fn rule_line(wire: &AclCreation) -> Option<String> {
-    RuleRef::of_wire(wire).map(|rule| rule.to_string())
+    RuleRef::from_wire(wire).map(|rule| rule.to_string())
 }
 
 /// The ACL filter of a DescribeAcls or DeleteAcls request.

@@ -6,7 +6,7 @@
 //! with `#`, at the start of a line or after a space.
 
 use crate::SecurityError;
-use crate::node::principal::{Principal, parse_principal, written_principal};
+use crate::node::principal::{Principal, format_principal, parse_principal};
 use quorate_wire::right::{Operation, Resource};
 use std::fmt;
 use std::net::IpAddr;
@@ -77,7 +77,7 @@ impl fmt::Display for Rule {
         let word = if self.is_deny { "deny" } else { "allow" };
         let host = self.host.map_or("*".to_owned(), |host| host.to_string());
         let (operation, pattern) = (self.operation.name(), &self.pattern);
-        let principal = written_principal(&self.principal, self.is_deny);
+        let principal = format_principal(&self.principal, self.is_deny);
         write!(f, "{word} {operation} {pattern} {host} {principal}")
     }
 }
@@ -104,7 +104,7 @@ pub(super) fn applies_to_host(named: Option<IpAddr>, is_deny: bool, client: IpAd
 }
 
 /// Splits off the next whitespace-terminated word.
-fn word(text: &str) -> Option<(&str, &str)> {
+fn split_word(text: &str) -> Option<(&str, &str)> {
     let text = text.trim_start();
     let end = text.find(char::is_whitespace)?;
     Some((&text[..end], text[end..].trim_start()))
@@ -113,10 +113,10 @@ fn word(text: &str) -> Option<(&str, &str)> {
 /// Parses a line into one rule per operation.
 fn line(text: &str) -> Result<Vec<Rule>, String> {
     let form = || "it is not allow|deny OPERATION RESOURCE HOST User:NAME".to_owned();
-    let (permission, rest) = word(text).ok_or_else(form)?;
-    let (operations, rest) = word(rest).ok_or_else(form)?;
-    let (pattern, rest) = word(rest).ok_or_else(form)?;
-    let (host, principal) = word(rest).ok_or_else(form)?;
+    let (permission, rest) = split_word(text).ok_or_else(form)?;
+    let (operations, rest) = split_word(rest).ok_or_else(form)?;
+    let (pattern, rest) = split_word(rest).ok_or_else(form)?;
+    let (host, principal) = split_word(rest).ok_or_else(form)?;
     let is_deny = match permission.to_lowercase().as_str() {
         "allow" => false,
         "deny" => true,

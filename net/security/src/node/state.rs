@@ -40,7 +40,7 @@ pub(super) struct Voters<'a> {
     pub known: &'a [KnownVoter],
     /// The users and ACL rules in the log, or `None` if the quorum uses files. When the log is
     /// used, only a rule that explicitly names CLUSTER_ACTION grants that permission.
-    pub logged: Option<&'a AccessTables>,
+    pub logged_access: Option<&'a AccessTables>,
 }
 
 /// The loaded TLS and SASL configuration of one listener.
@@ -60,7 +60,7 @@ pub struct Listeners {
     /// The principal as which other voters see this node.
     pub(super) own_principal: Principal,
     /// A certificate problem that may cause some peers or clients to reject this node.
-    pub(super) doubt: Option<SecurityError>,
+    pub(super) certificate_warning: Option<SecurityError>,
     /// Each TLS listener's name and certificate expiry.
     pub(super) expiries: Vec<(String, Expiry)>,
     /// The other certificates that the node relies on: each trust store, and its own chain for
@@ -73,26 +73,26 @@ pub struct Listeners {
 pub struct State {
     #[doc(hidden)]
     pub listeners: Arc<Listeners>,
-    users: Loaded<Users>,
-    rules: Option<Loaded<Rules>>,
+    users: LoadedFile<Users>,
+    rules: Option<LoadedFile<Rules>>,
     pub(super) files: Contents,
     /// A checksum of the users and ACL rules, or 0 if this node uses neither.
     pub(super) checksum: i64,
     /// The files that the configuration requires but that do not exist.
-    pub(super) absent: FileSet,
+    pub(super) missing_files: FileSet,
     /// Whether a users file exists although no listener uses SASL. A later start may read it.
     pub(super) has_unread_users: bool,
     pub(super) local: Local,
 }
 
 /// The parsed contents of a file, together with its text.
-struct Loaded<T> {
+struct LoadedFile<T> {
     value: Arc<T>,
     /// The file's text, or `None` if there is no file.
     text: Option<Arc<str>>,
 }
 
-impl<T> Clone for Loaded<T> {
+impl<T> Clone for LoadedFile<T> {
     fn clone(&self) -> Self {
         Self {
             value: Arc::clone(&self.value),
@@ -101,7 +101,7 @@ impl<T> Clone for Loaded<T> {
     }
 }
 
-impl<T> Loaded<T> {
+impl<T> LoadedFile<T> {
     fn read(
         path: &Path,
         files: &Files,
@@ -140,7 +140,7 @@ impl State {
 
     /// Reloads the certificates, users and ACL rules, and returns the new state with any errors. If
     /// one of the three fails to load, its current version is kept.
-    pub(super) fn again(
+    pub(super) fn reloaded(
         &self,
         settings: &NodeSettings,
         voters: Voters<'_>,
@@ -157,11 +157,12 @@ impl State {
         }
         let files = Files::default();
         let mut faults = Vec::new();
-        let listeners =
-            Listeners::load(settings, &files).and_then(|listeners| match listeners.doubt {
-                Some(doubt) if self.listeners.doubt.is_none() => Err(doubt),
+        let listeners = Listeners::load(settings, &files).and_then(|listeners| {
+            match listeners.certificate_warning {
+                Some(doubt) if self.listeners.certificate_warning.is_none() => Err(doubt),
                 _ => Ok(Arc::new(listeners)),
-            });
+            }
+        });
         let mut listeners = pick(&self.listeners, listeners, &mut faults);
         let users = load_users(settings, &files, Some(&self.users));
         let users = pick(&self.users, users, &mut faults);
@@ -180,23 +181,27 @@ impl State {
     fn of(
         settings: &NodeSettings,
         listeners: Arc<Listeners>,
-        users: Loaded<Users>,
-        rules: Option<Loaded<Rules>>,
+        users: LoadedFile<Users>,
+        rules: Option<LoadedFile<Rules>>,
         files: Files,
     ) -> Self {
         let is_compared = settings.has_login() || rules.is_some();
         let rules_now = rules.as_ref().map(|rules| &*rules.value);
         let checksum = is_compared.then(|| checksum(&users.value, rules_now));
         let is_absent = |path: &Path| files.text_if_any(path) == Ok(None);
-        let absent = FileSet {
+        let missing_files = FileSet {
             users: settings.has_login() && is_absent(&settings.users_file),
             rules: settings.rules_file.as_deref().is_some_and(is_absent),
         };
         let login = listeners.peers.account().map(|account| &*account.user);
         // A deleted file's entries stay loaded, but must not supplement those in the log.
-        let (none, rules_now) = (Users::default(), rules_now.filter(|_| !absent.rules));
+        let (none, rules_now) = (Users::default(), rules_now.filter(|_| !missing_files.rules));
         let entries = (
-            if absent.users { &none } else { &*users.value },
+            if missing_files.users {
+                &none
+            } else {
+                &*users.value
+            },
             rules_now.map_or(&[][..], |rules| &rules.rules),
         );
         Self {
@@ -204,7 +209,7 @@ impl State {
             listeners,
             users,
             rules,
-            absent,
+            missing_files,
             has_unread_users: !settings.has_login() && !is_absent(&settings.users_file),
             files: files.contents(),
             checksum: checksum.unwrap_or_default(),
@@ -232,13 +237,13 @@ impl State {
     }
 
     /// Returns which files were loaded.
-    pub(super) fn present(&self) -> FileSet {
+    pub(super) fn loaded_files(&self) -> FileSet {
         let [users, rules] = self.texts().map(|text| text.is_some());
         FileSet { users, rules }
     }
 
     /// Returns which files have at least one entry.
-    pub(super) fn filled(&self) -> FileSet {
+    pub(super) fn nonempty_files(&self) -> FileSet {
         FileSet {
             users: self.users.value.iter().next().is_some(),
             rules: self.rules().is_some_and(|rules| !rules.rules.is_empty()),
@@ -265,7 +270,7 @@ impl State {
         text: &str,
         voters: Voters<'_>,
     ) -> Result<(), SecurityError> {
-        let rules = Loaded {
+        let rules = LoadedFile {
             value: Arc::new(rules_of(settings, text)?),
             text: Some(text.into()),
         };
@@ -340,13 +345,13 @@ impl Listeners {
             let own = expiries.iter_mut().find(|(name, _)| *name == listener.name);
             if let Some(((_, own), caller)) = own.zip(stores.facts(stores.verifies_servers).expiry)
             {
-                own.own_s = own.own_s.min(caller.own_s);
+                own.own_expiry_s = own.own_expiry_s.min(caller.own_expiry_s);
                 own.relied_s = own.relied_s.min(caller.relied_s);
             }
             relied_on.extend(stores.identity.map(|identity| identity.chain));
         }
         Ok(Self {
-            doubt: try_own_listener(settings, files, &gates)?.or(signing_fault),
+            certificate_warning: try_own_listener(settings, files, &gates)?.or(signing_fault),
             gates,
             peers,
             own_principal,
@@ -359,11 +364,11 @@ impl Listeners {
 fn load_users(
     settings: &NodeSettings,
     files: &Files,
-    before: Option<&Loaded<Users>>,
-) -> Result<Loaded<Users>, SecurityError> {
+    before: Option<&LoadedFile<Users>>,
+) -> Result<LoadedFile<Users>, SecurityError> {
     match settings.has_login() {
-        true => Loaded::read(&settings.users_file, files, before, Users::parse),
-        false => Ok(Loaded {
+        true => LoadedFile::read(&settings.users_file, files, before, Users::parse),
+        false => Ok(LoadedFile {
             value: Arc::default(),
             text: None,
         }),
@@ -373,10 +378,10 @@ fn load_users(
 fn load_rules(
     settings: &NodeSettings,
     files: &Files,
-    before: Option<&Loaded<Rules>>,
-) -> Result<Option<Loaded<Rules>>, SecurityError> {
+    before: Option<&LoadedFile<Rules>>,
+) -> Result<Option<LoadedFile<Rules>>, SecurityError> {
     let path = settings.rules_file.as_ref();
-    path.map(|path| Loaded::read(path, files, before, |text| rules_of(settings, text)))
+    path.map(|path| LoadedFile::read(path, files, before, |text| rules_of(settings, text)))
         .transpose()
 }
 
@@ -418,7 +423,7 @@ fn mapped_name(settings: &NodeSettings, principal: &str) -> Option<String> {
     let encrypted = listeners.filter(|listener| listener.protocol.is_encrypted());
     let names = encrypted.map(|listener| {
         let text = settings.value(&listener.name, "ssl.principal.mapping.rules");
-        let name = NameRules::parse(&text?).ok()?.short(subject);
+        let name = NameRules::parse(&text?).ok()?.map_subject(subject);
         name.filter(|name| name != subject)
     });
     names.collect::<Option<Vec<String>>>()?.pop()
@@ -461,7 +466,7 @@ fn try_own_listener(
         listener.name,
         tls::explain(&error)
     ));
-    match tls::may_pass_elsewhere(&error) {
+    match tls::depends_on_verifier(&error) {
         true => Ok(Some(fault)),
         false => Err(fault),
     }
@@ -475,7 +480,7 @@ fn load_listener(
     let get = |key: &str| match key {
         // As in Kafka: clients that log in need a certificate only if their listener says so.
         "ssl.client.auth" if listener.protocol.has_login() => {
-            settings.own_value(&listener.name, key)
+            settings.listener_override(&listener.name, key)
         }
         _ => settings.value(&listener.name, key),
     };
@@ -560,7 +565,10 @@ fn load_peers(
         };
         let principal = principal.unwrap_or_else(Principal::anonymous);
         let security = ClientSecurity::new(protocol, &get, files, account)?;
-        Ok((security.or_plain(settings.takes_plain_peers), principal))
+        Ok((
+            security.with_plaintext_fallback(settings.takes_plain_peers),
+            principal,
+        ))
     };
     load().map_err(|error: SecurityError| error.at(format!("listener {}", listener.name)))
 }
@@ -568,15 +576,15 @@ fn load_peers(
 /// Refuses rules that deny CLUSTER_ACTION to this node or to a voter.
 fn check_voters(
     settings: &NodeSettings,
-    rules: Option<&Loaded<Rules>>,
+    rules: Option<&LoadedFile<Rules>>,
     listeners: &Listeners,
     voters: Voters<'_>,
 ) -> Result<(), SecurityError> {
-    let Some(Loaded { value: rules, text }) = rules else {
+    let Some(LoadedFile { value: rules, text }) = rules else {
         return Ok(());
     };
     let local = Local::of(&[], (&Users::default(), &rules.rules), None);
-    let may_act = |principal: &Principal, host: IpAddr| match voters.logged {
+    let may_act = |principal: &Principal, host: IpAddr| match voters.logged_access {
         Some(tables) => {
             rules.is_super_user(principal)
                 || local.is_node(tables, (principal, host), &BTreeSet::new())
@@ -587,7 +595,7 @@ fn check_voters(
         let missing = settings
             .rules_file
             .as_ref()
-            .filter(|_| text.is_none() && voters.logged.is_none());
+            .filter(|_| text.is_none() && voters.logged_access.is_none());
         let missing = missing.map(|path| {
             let path = path.display();
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
@@ -599,7 +607,7 @@ fn check_voters(
             }
             false => "",
         };
-        let fault = match voters.logged.is_some() {
+        let fault = match voters.logged_access.is_some() {
             true => {
                 "with users and ACLs in the log, only super.users or an ACL that names the \
                  operation grants CLUSTER_ACTION. Neither grants it to"
@@ -615,7 +623,12 @@ fn check_voters(
     // Others see this node from an address that it does not know.
     let own = &listeners.own_principal;
     let hosts = rules.rules.iter().filter_map(|rule| rule.host);
-    let hosts = hosts.chain(voters.logged.into_iter().flat_map(|it| hosts_of(it, own)));
+    let hosts = hosts.chain(
+        voters
+            .logged_access
+            .into_iter()
+            .flat_map(|it| hosts_of(it, own)),
+    );
     let mut hosts = hosts.chain([IpAddr::V4(Ipv4Addr::LOCALHOST)]);
     if !hosts.any(|host| may_act(own, host)) {
         return refuse(settings.node_id, own);

@@ -33,7 +33,7 @@ pub(crate) struct Details {
     /// The subject as release 0.2.0 formatted it, with T61String and BMPString values in hex.
     pub(crate) former_subject: String,
     /// The common name, if the certificate has no DNS subject alternative name.
-    pub(crate) host_by_name: Option<String>,
+    pub(crate) common_name_host: Option<String>,
     /// Whether the certificate is X.509 v3, the only version that rustls accepts from a peer.
     pub(crate) is_version_3: bool,
     /// Whether the key usage extensions allow server authentication.
@@ -69,7 +69,7 @@ impl Details {
         Ok(Self {
             subject: name(certificate.subject(), text_of),
             former_subject: name(certificate.subject(), plain_text_of),
-            host_by_name: common_name.filter(|_| !has_dns_name).and_then(text_of),
+            common_name_host: common_name.filter(|_| !has_dns_name).and_then(text_of),
             is_version_3: certificate.version() == X509Version::V3,
             is_for_servers: is_for_tls && purposes.is_none_or(|all| all.server_auth || all.any),
             is_for_clients: is_for_tls && purposes.is_none_or(|all| all.client_auth || all.any),
@@ -82,7 +82,7 @@ impl Details {
     }
 
     /// Returns an error if the certificate is expired or not yet valid at `now_s`.
-    pub(crate) fn fault_at(&self, now_s: i64) -> Option<SecurityError> {
+    pub(crate) fn validity_error_at(&self, now_s: i64) -> Option<SecurityError> {
         let subject = &self.subject;
         if now_s > self.not_after_s {
             let text = format!("the certificate of {subject} has expired. Replace it");
@@ -104,7 +104,7 @@ pub fn common_name(der: &[u8]) -> Option<String> {
 }
 
 /// A function that decodes an attribute value as a string, if possible.
-type TextOf = fn(&AttributeTypeAndValue<'_>) -> Option<String>;
+type AttributeDecoder = fn(&AttributeTypeAndValue<'_>) -> Option<String>;
 
 fn plain_text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     attribute.as_str().ok().map(str::to_owned)
@@ -125,7 +125,7 @@ fn text_of(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
 }
 
 /// Formats a name like Java's `X500Principal.getName`, which is what Kafka ACLs expect.
-fn name(name: &X509Name<'_>, text_of: TextOf) -> String {
+fn name(name: &X509Name<'_>, text_of: AttributeDecoder) -> String {
     let parts: Vec<_> = name.iter_rdn().collect();
     let part = |rdn: &&x509_parser::x509::RelativeDistinguishedName<'_>| {
         let attributes: Vec<String> = rdn.iter().map(|one| attribute(one, text_of)).collect();
@@ -135,7 +135,7 @@ fn name(name: &X509Name<'_>, text_of: TextOf) -> String {
     parts.join(",")
 }
 
-fn attribute(attribute: &AttributeTypeAndValue<'_>, text_of: TextOf) -> String {
+fn attribute(attribute: &AttributeTypeAndValue<'_>, text_of: AttributeDecoder) -> String {
     let number = attribute.attr_type().to_id_string();
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == number);
     match (keyword, text_of(attribute)) {
@@ -238,8 +238,8 @@ mod tests {
     #[test]
     fn a_certificate_counts_in_its_time() {
         let details = details(&[(DnType::CommonName, "n")]);
-        assert_eq!(details.fault_at(details.not_before_s), None);
-        let fault = |now_s| details.fault_at(now_s).unwrap().to_string();
+        assert_eq!(details.validity_error_at(details.not_before_s), None);
+        let fault = |now_s| details.validity_error_at(now_s).unwrap().to_string();
         assert!(fault(details.not_after_s + 1).contains("of CN=n has expired"));
         assert!(fault(details.not_before_s - 1).contains("not valid yet"));
     }

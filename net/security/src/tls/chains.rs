@@ -6,7 +6,7 @@
 //! to sign. After a rejected path the search continues, so an expired CA does not hide its renewal.
 
 use super::constraints::{allows_host, allows_uris};
-use super::masked::{Masked, OverOriginal, original_of, signed_part};
+use super::masked::{Masked, UnmaskingVerifier, original_of, signed_part};
 use super::refusal::Refusal;
 use super::well_formed;
 use crate::SecurityError;
@@ -109,7 +109,7 @@ impl TrustStore {
             .algorithms
             .all
             .iter()
-            .map(|&algorithm| OverOriginal { algorithm, chain })
+            .map(|&algorithm| UnmaskingVerifier { algorithm, chain })
             .collect();
         let algorithms: Vec<&dyn SignatureVerificationAlgorithm> =
             algorithms.iter().map(|algorithm| algorithm as _).collect();

@@ -27,7 +27,7 @@ pub struct Channel {
     /// The TLS session, or `None` for plaintext.
     end: Option<Box<Encrypted>>,
     /// The TLS configuration to use if the peer's first byte turns out to start a handshake.
-    undecided: Option<Arc<ListenerSide>>,
+    config_if_tls: Option<Arc<ListenerSide>>,
 }
 
 /// The first byte of a TLS handshake. A Kafka frame starting with it would exceed the size limit.
@@ -59,7 +59,7 @@ impl Channel {
     pub(crate) fn either(side: &Arc<ListenerSide>) -> Self {
         Self {
             end: None,
-            undecided: Some(Arc::clone(side)),
+            config_if_tls: Some(Arc::clone(side)),
         }
     }
 
@@ -83,7 +83,7 @@ impl Channel {
                 is_closed: false,
                 basis: VerifiedTrust::new(fingerprint),
             })),
-            undecided: None,
+            config_if_tls: None,
         }
     }
 
@@ -97,7 +97,7 @@ impl Channel {
     #[must_use]
     pub fn is_open(&self) -> bool {
         let is_shaking = |end: &Encrypted| end.session.is_handshaking();
-        self.undecided.is_none() && !self.end.as_deref().is_some_and(is_shaking)
+        self.config_if_tls.is_none() && !self.end.as_deref().is_some_and(is_shaking)
     }
 
     /// Returns the peer's certificate, if it presented one.
@@ -106,8 +106,8 @@ impl Channel {
     }
 
     /// Fails if the listener no longer trusts the certificate that the client has shown.
-    pub(crate) fn review_client(&mut self, side: &ListenerSide) -> Result<(), SecurityError> {
-        self.shown().map_or(Ok(()), |(basis, chain)| {
+    pub(crate) fn revalidate_client(&mut self, side: &ListenerSide) -> Result<(), SecurityError> {
+        self.peer_chain().map_or(Ok(()), |(basis, chain)| {
             basis
                 .review_client(side, chain)
                 .map_err(super::trust::no_longer_trusted)
@@ -115,19 +115,19 @@ impl Channel {
     }
 
     /// Fails if the client no longer trusts the certificate that `host` has shown.
-    pub(crate) fn review_server(
+    pub(crate) fn revalidate_server(
         &mut self,
         side: &ClientSide,
         host: &str,
     ) -> Result<(), SecurityError> {
-        self.shown().map_or(Ok(()), |(basis, chain)| {
+        self.peer_chain().map_or(Ok(()), |(basis, chain)| {
             basis
                 .review_server(side, &server_name(host)?, chain)
                 .map_err(super::trust::no_longer_trusted)
         })
     }
 
-    fn shown(&mut self) -> Option<(&mut VerifiedTrust, &[CertificateDer<'static>])> {
+    fn peer_chain(&mut self) -> Option<(&mut VerifiedTrust, &[CertificateDer<'static>])> {
         let end = self.end.as_deref_mut();
         let end = end.filter(|end| !end.session.is_handshaking())?;
         Some((&mut end.basis, end.session.peer_certificates()?))
@@ -143,7 +143,7 @@ impl Channel {
         mut bytes: &[u8],
         speaker: &mut impl Speaker,
     ) -> Result<(), SecurityError> {
-        if let Some(side) = self.undecided.take()
+        if let Some(side) = self.config_if_tls.take()
             && bytes.first() == Some(&HANDSHAKE)
         {
             *self = Self::listener(&side)?;

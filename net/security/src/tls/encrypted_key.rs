@@ -14,7 +14,8 @@ use sha1::Sha1;
 const ITERATIONS_MAX: i32 = 10_000_000;
 
 /// The hint shown for a key in an unsupported format.
-pub(crate) const CONVERT_KEY: &str = "Convert it: openssl pkcs8 -topk8 -v2 aes256 -in OLD -out NEW";
+pub(crate) const CONVERT_KEY_HINT: &str =
+    "Convert it: openssl pkcs8 -topk8 -v2 aes256 -in OLD -out NEW";
 
 pub(crate) fn decrypt(
     der: &[u8],
@@ -32,8 +33,9 @@ pub(crate) fn decrypt(
             .map(|key| key.as_bytes().to_vec()),
         (_, Some((parameters, data))) => decrypt_for_java(&parameters, &data, password),
         _ => {
-            let text =
-                format!("the private key is encrypted with an unsupported scheme. {CONVERT_KEY}");
+            let text = format!(
+                "the private key is encrypted with an unsupported scheme. {CONVERT_KEY_HINT}"
+            );
             return Err(SecurityError::new(text));
         }
     };

@@ -6,9 +6,9 @@
 //!   so the extension restricts nothing.
 //! - A name constraint for URIs becomes one for registered IDs. `constraints.rs` checks the URIs.
 //!
-//! Signatures cover the original bytes, so [`OverOriginal`] substitutes those when webpki verifies
-//! one. The checks of a path use the same lookup, [`original_of`]. A peer that sends a masked copy
-//! itself is therefore judged by the certificate whose signature was verified.
+//! Signatures cover the original bytes, so [`UnmaskingVerifier`] substitutes those when webpki
+//! verifies one. The checks of a path use the same lookup, [`original_of`]. A peer that sends a
+//! masked copy itself is therefore judged by the certificate whose signature was verified.
 
 use rustls::pki_types::{
     AlgorithmIdentifier, CertificateDer, InvalidSignature, SignatureVerificationAlgorithm,
@@ -91,12 +91,12 @@ pub(super) fn original_of<'a>(chain: &[Masked<'a>], signed: &[u8]) -> Option<&'a
 
 /// A signature algorithm that verifies the original of each masked certificate in `chain`.
 #[derive(Debug)]
-pub(super) struct OverOriginal<'a> {
+pub(super) struct UnmaskingVerifier<'a> {
     pub algorithm: &'a dyn SignatureVerificationAlgorithm,
     pub chain: &'a [Masked<'a>],
 }
 
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
+impl SignatureVerificationAlgorithm for UnmaskingVerifier<'_> {
     fn verify_signature(
         &self,
         public_key: &[u8],

@@ -74,7 +74,7 @@ pub(super) fn build(
 ) -> Result<(Vec<CertificateDer<'static>>, Details), SecurityError> {
     let mut all = parse(file);
     // The sort is stable, and prefers valid certificates.
-    all.sort_by_key(|one| one.details.fault_at(now_s).is_some());
+    all.sort_by_key(|one| one.details.validity_error_at(now_s).is_some());
     let signer = default_provider()
         .key_provider
         .load_private_key(key.clone_key())
@@ -92,19 +92,19 @@ pub(super) fn build(
         details: Details::read(der)?,
     };
     let mut details = leaf.details.clone();
-    if let Some(fault) = details.fault_at(now_s) {
+    if let Some(fault) = details.validity_error_at(now_s) {
         return Err(fault);
     }
     if let Some(issuer) = all.iter().find(|one| one.has_signed(&leaf)) {
         let end_s = all
             .iter()
             .chain(&parse(trusted))
-            .filter(|one| one.is_same_ca(issuer) && one.details.fault_at(now_s).is_none())
+            .filter(|one| one.is_same_ca(issuer) && one.details.validity_error_at(now_s).is_none())
             .map(|one| one.details.not_after_s)
             .max();
         if let Some(end_s) = end_s {
             details.not_after_s = details.not_after_s.min(end_s);
-        } else if let Some(fault) = issuer.details.fault_at(now_s) {
+        } else if let Some(fault) = issuer.details.validity_error_at(now_s) {
             return Err(fault);
         }
     }

@@ -1,6 +1,6 @@
 //! Parses PEM certificates and keys, including the single-line form used in configuration files.
 
-use super::encrypted_key::{CONVERT_KEY, decrypt};
+use super::encrypted_key::{CONVERT_KEY_HINT, decrypt};
 use crate::SecurityError;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{
@@ -29,7 +29,8 @@ fn blocks(text: &str) -> impl Iterator<Item = Result<(&str, Vec<u8>), SecurityEr
                 .split_once(&format!("-----END {label}-----"))
                 .ok_or_else(cut)?;
             if body.contains("Proc-Type") {
-                let text = format!("the private key is encrypted in an old format. {CONVERT_KEY}");
+                let text =
+                    format!("the private key is encrypted in an old format. {CONVERT_KEY_HINT}");
                 return Err(SecurityError::new(text));
             }
             let body: String = body.split_whitespace().collect();

@@ -19,7 +19,7 @@ const DAY_S: i64 = 86_400;
 #[derive(Default)]
 pub struct ReloadSchedule {
     /// The file contents at the previous poll.
-    seen: Contents,
+    previous_contents: Contents,
     failed_s: Option<i64>,
     warned_s: i64,
 }
@@ -28,8 +28,8 @@ impl ReloadSchedule {
     /// Polls the files, and returns whether they differ from `loaded`. Two consecutive polls must
     /// agree, because a file may be half written.
     pub fn has_changed(&mut self, loaded: &Contents) -> bool {
-        let before = std::mem::replace(&mut self.seen, loaded.again());
-        before == self.seen && self.seen != *loaded
+        let before = std::mem::replace(&mut self.previous_contents, loaded.again());
+        before == self.previous_contents && self.previous_contents != *loaded
     }
 
     /// Returns whether a failed reload should be tried again.

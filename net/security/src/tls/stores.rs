@@ -90,7 +90,7 @@ pub(crate) struct Stores {
 #[derive(Clone, Copy)]
 pub(crate) struct Expiry {
     /// The end of the certificate or its issuer, after which the key store no longer loads.
-    pub(crate) own_s: i64,
+    pub(crate) own_expiry_s: i64,
     /// The first end among the certificate and all CAs that the listener relies on.
     pub(crate) relied_s: i64,
 }
@@ -112,7 +112,7 @@ impl Stores {
         };
         CertificateFacts {
             expiry: Some(Expiry {
-                own_s: own.details.not_after_s,
+                own_expiry_s: own.details.not_after_s,
                 relied_s: own_chain::relied_until_s(
                     &own.chain,
                     &self.trusted,
@@ -323,7 +323,7 @@ fn store_text(
     let is_other = |kind: &String| !kind.eq_ignore_ascii_case("PEM");
     if let Some(kind) = kind.filter(is_other) {
         let path = location.as_deref().unwrap_or("STORE");
-        return Err(must_convert(&kind.to_uppercase(), path).at(key("type")));
+        return Err(conversion_error(&kind.to_uppercase(), path).at(key("type")));
     }
     let Some(location) = location else {
         return Ok(None);
@@ -331,15 +331,15 @@ fn store_text(
     let bytes = files.bytes(Path::new(&location))?;
     let location = name_of_memory_file(&location).unwrap_or(location);
     match bytes[..] {
-        [0xfe, 0xed, 0xfe, 0xed, ..] => Err(must_convert("JKS", &location).at(&location)),
+        [0xfe, 0xed, 0xfe, 0xed, ..] => Err(conversion_error("JKS", &location).at(&location)),
         // A PKCS12 store begins with its version, 3. A key has 0 or 1 there.
-        [0x30, 0x82, _, _, 2, 1, 3, ..] => Err(must_convert("PKCS12", &location).at(&location)),
+        [0x30, 0x82, _, _, 2, 1, 3, ..] => Err(conversion_error("PKCS12", &location).at(&location)),
         _ if x509_parser::parse_x509_certificate(&bytes).is_ok() => {
             Err(from_der("certificate", "x509", &location))
         }
         _ if PrivateKeyDer::try_from(&bytes[..]).is_ok() => Err(from_der("key", "pkey", &location)),
         [0x30, length, ..] if length >= 0x80 => {
-            Err(must_convert("PKCS12", &location).at(&location))
+            Err(conversion_error("PKCS12", &location).at(&location))
         }
         _ if get(&key("password")).is_some() => Err(SecurityError::new(format!(
             "{} has no effect on a store of type PEM. Remove it; ssl.key.password decrypts the \
@@ -358,13 +358,13 @@ fn name_of_memory_file(path: &str) -> Option<String> {
     Some(name.trim_end_matches(" (deleted)").to_owned())
 }
 
-fn quoted(path: &str) -> String {
+fn shell_quote(path: &str) -> String {
     format!("'{}'", path.replace('\'', r"'\''"))
 }
 
 /// Builds an error with the command that converts a DER certificate or key to PEM.
 fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
-    let (old, new) = (quoted(path), quoted(&format!("{path}.pem")));
+    let (old, new) = (shell_quote(path), shell_quote(&format!("{path}.pem")));
     SecurityError::new(format!(
         "{path}: Quorate reads PEM stores, and this is a {what} in DER. Convert it: openssl \
          {command} -inform DER -in {old} -out {new}"
@@ -372,12 +372,12 @@ fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
 }
 
 /// Builds an error with the commands that convert a JKS or PKCS #12 store to PEM.
-fn must_convert(kind: &str, path: &str) -> SecurityError {
+fn conversion_error(kind: &str, path: &str) -> SecurityError {
     let (pem, p12) = (
-        quoted(&format!("{path}.pem")),
-        quoted(&format!("{path}.p12")),
+        shell_quote(&format!("{path}.pem")),
+        shell_quote(&format!("{path}.p12")),
     );
-    let path = quoted(path);
+    let path = shell_quote(path);
     let convert = match kind {
         "JKS" => format!(
             "keytool -importkeystore -srckeystore {path} -destkeystore {p12} -deststoretype PKCS12 \

@@ -33,7 +33,7 @@ pub(crate) struct Tags {
     /// The tag of the current field, or [`NO_TAG`].
     current: u64,
     /// The number of tagged fields after the current one.
-    left: u32,
+    remaining_fields: u32,
     outer_end: usize,
     owner: &'static str,
 }
@@ -224,14 +224,14 @@ impl<'a> Reader<'a> {
     /// Starts reading the tagged fields of `owner`. Reads are then confined to one field at a time.
     #[inline(always)]
     pub(crate) fn tags(&mut self, owner: &'static str) -> Result<Tags, DecodeError> {
-        let left = self.uvarint(owner)?;
+        let remaining_fields = self.uvarint(owner)?;
         let mut tags = Tags {
             current: NO_TAG,
-            left,
+            remaining_fields,
             outer_end: self.end,
             owner,
         };
-        if left > 0 {
+        if remaining_fields > 0 {
             self.first_tag(&mut tags)?;
         }
         Ok(tags)
@@ -239,10 +239,10 @@ impl<'a> Reader<'a> {
 
     fn first_tag(&mut self, tags: &mut Tags) -> Result<(), DecodeError> {
         // A tagged field takes two bytes at least: its tag and its size.
-        if tags.left as usize > self.remaining() / 2 {
+        if tags.remaining_fields as usize > self.remaining() / 2 {
             return Err(DecodeError::CountTooLarge {
                 field: tags.owner,
-                count: tags.left as usize,
+                count: tags.remaining_fields as usize,
                 remaining: self.remaining(),
             });
         }
@@ -262,7 +262,7 @@ impl<'a> Reader<'a> {
                 previous,
             });
         }
-        (tags.current, tags.left) = (tag.into(), tags.left - 1);
+        (tags.current, tags.remaining_fields) = (tag.into(), tags.remaining_fields - 1);
         let size = self.uvarint(field)? as usize;
         let own = self.take(size, field)?;
         (self.end, self.rest) = (self.position(), own);
@@ -297,7 +297,7 @@ impl<'a> Reader<'a> {
             });
         }
         (self.end, self.rest) = (tags.outer_end, &self.bytes[self.end..tags.outer_end]);
-        if tags.left > 0 {
+        if tags.remaining_fields > 0 {
             return self.begin_tag(tags);
         }
         tags.current = NO_TAG;

@@ -1,19 +1,19 @@
 //! The checksum of a mark. Most marks are short, and arithmetic extends their CRC over the zeros.
 
 use super::CRC_AT;
-use crate::crc::{Zeros, crc32c};
+use crate::crc::{ZeroRunTables, crc32c};
 
 /// The content length up to which the CRC takes a fast path that skips the zero padding. The
 /// recovery metadata of a one- or two-block write fits in this length.
 const SHORT_BYTES: usize = 128;
 
-static REST: Zeros = Zeros::new(CRC_AT - SHORT_BYTES);
+static PADDING_SHIFT: ZeroRunTables = ZeroRunTables::new(CRC_AT - SHORT_BYTES);
 
 /// Writes the CRC of `block` into its last four bytes. The bytes between `used` and the CRC must be
 /// zero.
 pub(super) fn seal(block: &mut [u8], used: usize) {
     let crc = if used <= SHORT_BYTES {
-        !REST.after(!crc32c(&block[..SHORT_BYTES]))
+        !PADDING_SHIFT.after(!crc32c(&block[..SHORT_BYTES]))
     } else {
         crc32c(&block[..CRC_AT])
     };

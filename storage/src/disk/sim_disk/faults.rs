@@ -40,14 +40,14 @@ pub(super) struct Faults {
     pub(super) write: Option<(u64, WriteFault)>,
     pub(super) read: Option<(u64, io::ErrorKind)>,
     /// The disk's capacity in bytes, or `None` if unlimited.
-    pub(super) room: Option<u64>,
+    pub(super) capacity_bytes: Option<u64>,
 }
 
 impl Faults {
     /// Clears pending faults but keeps the capacity limit.
-    pub(super) fn forget(&mut self) {
+    pub(super) fn clear_faults(&mut self) {
         *self = Self {
-            room: self.room,
+            capacity_bytes: self.capacity_bytes,
             ..Self::default()
         };
     }

@@ -38,7 +38,7 @@ impl Image {
     /// Fills `buf` from position `at`. The range must be within the file.
     pub(super) fn read(&self, at: usize, buf: &mut [u8]) {
         let end = at + buf.len();
-        for part in cut(at, end, BLOCK_BYTES) {
+        for part in split_aligned(at, end, BLOCK_BYTES) {
             let from = part.start - at;
             let into = &mut buf[from..from + part.len()];
             into.copy_from_slice(self.part(&part));
@@ -49,7 +49,7 @@ impl Image {
     pub(super) fn write(&mut self, at: usize, data: &Bytes) {
         let end = (at + data.len()).min(self.len);
         let blocks = Arc::make_mut(&mut self.blocks);
-        for part in cut(at, end, BLOCK_BYTES) {
+        for part in split_aligned(at, end, BLOCK_BYTES) {
             let new = data.slice(part.start - at..part.end - at);
             let block = &mut blocks[part.start / BLOCK_BYTES];
             if new.len() == BLOCK_BYTES {
@@ -88,7 +88,7 @@ impl Image {
     /// Returns whether writing `data` at `at` would change existing bytes.
     pub(super) fn differs(&self, at: usize, data: &[u8]) -> bool {
         let end = (at + data.len()).min(self.len);
-        cut(at, end, BLOCK_BYTES)
+        split_aligned(at, end, BLOCK_BYTES)
             .any(|part| *self.part(&part) != data[part.start - at..part.end - at])
     }
 
@@ -99,7 +99,11 @@ impl Image {
 }
 
 /// Splits `start..end` at multiples of `unit`.
-pub(super) fn cut(start: usize, end: usize, unit: usize) -> impl Iterator<Item = Range<usize>> {
+pub(super) fn split_aligned(
+    start: usize,
+    end: usize,
+    unit: usize,
+) -> impl Iterator<Item = Range<usize>> {
     let mut from = start;
     std::iter::from_fn(move || {
         let to = ((from / unit + 1) * unit).min(end);

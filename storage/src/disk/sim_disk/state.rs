@@ -1,7 +1,7 @@
 //! What a [`super::SimDisk`] holds: live and durable images, and what lies between them.
 
 use super::faults::{Faults, FlushFault, take};
-use super::image::{Image, cut};
+use super::image::{Image, split_aligned};
 use super::{CrashRules, EntryOrder, Unsettled};
 use crate::segment::BLOCK_BYTES;
 use bytes::Bytes;
@@ -38,9 +38,9 @@ pub(super) struct Inode {
 pub(super) struct Change {
     pub(super) kind: ChangeKind,
     /// Whether readers see the change. An interrupted change can appear only after a crash.
-    pub(super) is_done: bool,
+    pub(super) is_visible: bool,
     /// Whether a flush of this change has failed.
-    pub(super) is_doomed: bool,
+    pub(super) has_failed_flush: bool,
 }
 
 #[derive(Clone)]
@@ -111,17 +111,17 @@ impl State {
         self.dirs.get_mut(path).ok_or_else(not_found)
     }
 
-    pub(super) fn named(&self) -> BTreeSet<u64> {
+    pub(super) fn linked_inodes(&self) -> BTreeSet<u64> {
         let dirs = self.dirs.values();
         dirs.flat_map(|dir| dir.live.values().copied()).collect()
     }
 
     /// Fails with `StorageFull` unless `more` additional bytes fit.
-    pub(super) fn check_room(&self, more: usize) -> io::Result<()> {
-        let Some(room) = self.faults.room else {
+    pub(super) fn check_free_space(&self, more: usize) -> io::Result<()> {
+        let Some(room) = self.faults.capacity_bytes else {
             return Ok(());
         };
-        let named = self.named();
+        let named = self.linked_inodes();
         let lens = named.iter().map(|inode| self.inodes[inode].live.len());
         let used: usize = lens.map(|len| len.next_multiple_of(BLOCK_BYTES)).sum();
         if (used + more) as u64 > room {
@@ -134,14 +134,14 @@ impl State {
         for dir in self.dirs.values_mut() {
             dir.crash(rules.entries, keep);
         }
-        let named = self.named();
+        let named = self.linked_inodes();
         self.inodes.retain(|inode, _| named.contains(inode));
         for (&file, inode) in &mut self.inodes {
             inode.crash(file, rules.sector_bytes, keep);
         }
         self.life += 1;
         self.crash_after = None;
-        self.faults.forget();
+        self.faults.clear_faults();
     }
 }
 
@@ -209,25 +209,25 @@ impl DirChange {
 }
 
 impl Inode {
-    pub(super) fn change(&mut self, kind: ChangeKind, is_done: bool) {
+    pub(super) fn change(&mut self, kind: ChangeKind, is_visible: bool) {
         if let ChangeKind::Write { at, data } = &kind
             && at + data.len() > self.live.len()
         {
-            self.change(ChangeKind::SetLen(at + data.len()), is_done);
+            self.change(ChangeKind::SetLen(at + data.len()), is_visible);
         }
-        if is_done {
+        if is_visible {
             kind.apply(&mut self.live);
-            self.heal(&kind);
+            self.clear_unreadable_blocks(&kind);
         }
         self.pending.push(Change {
             kind,
-            is_done,
-            is_doomed: false,
+            is_visible,
+            has_failed_flush: false,
         });
     }
 
     /// Makes fully overwritten blocks readable again.
-    fn heal(&mut self, kind: &ChangeKind) {
+    fn clear_unreadable_blocks(&mut self, kind: &ChangeKind) {
         let ChangeKind::Write { at, data } = kind else {
             return;
         };
@@ -246,26 +246,28 @@ impl Inode {
     pub(super) fn flush(&mut self) {
         let mut doomed: Vec<Change> = Vec::new();
         for change in std::mem::take(&mut self.pending) {
-            if change.is_doomed {
+            if change.has_failed_flush {
                 doomed.push(change);
                 continue;
             }
             change.kind.apply(&mut self.durable);
             let older = doomed.into_iter();
-            doomed = older.flat_map(|old| old.outside(&change.kind)).collect();
+            doomed = older
+                .flat_map(|old| old.parts_not_overwritten(&change.kind))
+                .collect();
         }
         self.pending = doomed;
     }
 
     /// Marks pending writes as having failed to flush, so that later flushes skip them.
-    pub(super) fn doom(&mut self) {
+    pub(super) fn mark_flush_failed(&mut self) {
         for change in &mut self.pending {
-            change.is_doomed = !change.kind.is_resize();
+            change.has_failed_flush = !change.kind.is_resize();
         }
     }
 
     /// Discards pending writes after a failed flush.
-    pub(super) fn lose(&mut self) {
+    pub(super) fn discard_pending_writes(&mut self) {
         self.pending.retain(|change| change.kind.is_resize());
         self.live = self.durable.clone();
         for change in &self.pending {
@@ -303,7 +305,7 @@ impl Inode {
 
 impl Change {
     /// Returns the parts of this write that `newer` neither overwrites nor truncates.
-    fn outside(self, newer: &ChangeKind) -> Vec<Self> {
+    fn parts_not_overwritten(self, newer: &ChangeKind) -> Vec<Self> {
         let ChangeKind::Write { at, data } = &self.kind else {
             return vec![self];
         };
@@ -319,8 +321,8 @@ impl Change {
                 at: from,
                 data: data.slice(from - start..to - start),
             },
-            is_done: self.is_done,
-            is_doomed: self.is_doomed,
+            is_visible: self.is_visible,
+            has_failed_flush: self.has_failed_flush,
         })
         .collect()
     }
@@ -348,7 +350,7 @@ impl ChangeKind {
 
 /// Splits a write into sectors, which a crash keeps or loses atomically.
 fn sectors(at: usize, data: &Bytes, sector_bytes: usize) -> impl Iterator<Item = ChangeKind> {
-    cut(at, at + data.len(), sector_bytes).map(move |part| ChangeKind::Write {
+    split_aligned(at, at + data.len(), sector_bytes).map(move |part| ChangeKind::Write {
         at: part.start,
         data: data.slice(part.start - at..part.end - at),
     })

@@ -12,10 +12,10 @@ const STEP_BYTES: u64 = 4096;
 const PRECISION: u64 = 50;
 
 /// The maximum number of samples, which is enough for 100 TB. The oldest are dropped first.
-const MARKS_MAX: usize = 2560;
+const SAMPLES_MAX: usize = 2560;
 
 /// The interval, in samples, at which redundant samples are removed.
-const THIN_EVERY: usize = 128;
+const DOWNSAMPLE_INTERVAL: usize = 128;
 
 /// A running total of the log bytes used by bookkeeping records (consumer group state and batch
 /// rejections), sampled by offset.
@@ -23,12 +23,12 @@ const THIN_EVERY: usize = 128;
 pub(crate) struct GroupBytes {
     total: u64,
     /// Samples of an offset and the bytes counted before it, in offset order.
-    marks: Arc<Vec<(Offset, u64)>>,
+    samples: Arc<Vec<(Offset, u64)>>,
 }
 
 /// Removes each sample whose two neighbours are close enough to give the required precision. If too
 /// many samples remain, drops the oldest.
-fn thin(marks: &mut Vec<(Offset, u64)>, total: u64) {
+fn downsample(marks: &mut Vec<(Offset, u64)>, total: u64) {
     let mut kept = 1;
     for at in 1..marks.len() {
         let is_near = |(_, next): &(Offset, u64)| {
@@ -40,17 +40,17 @@ fn thin(marks: &mut Vec<(Offset, u64)>, total: u64) {
         }
     }
     marks.truncate(kept);
-    marks.drain(..kept.saturating_sub(MARKS_MAX - THIN_EVERY));
+    marks.drain(..kept.saturating_sub(SAMPLES_MAX - DOWNSAMPLE_INTERVAL));
 }
 
 impl GroupBytes {
     pub(crate) fn add(&mut self, offset: Offset, bytes: usize) {
-        let last = self.marks.last();
+        let last = self.samples.last();
         if last.is_none_or(|(_, before)| self.total - before >= STEP_BYTES) {
-            let marks = Arc::make_mut(&mut self.marks);
+            let marks = Arc::make_mut(&mut self.samples);
             marks.push((offset, self.total));
-            if marks.len().is_multiple_of(THIN_EVERY) {
-                thin(marks, self.total);
+            if marks.len().is_multiple_of(DOWNSAMPLE_INTERVAL) {
+                downsample(marks, self.total);
             }
         }
         self.total += bytes as u64;
@@ -58,25 +58,25 @@ impl GroupBytes {
 
     /// Returns a lower bound on the bytes counted at or after `start`.
     pub(crate) fn from(&self, start: Offset) -> u64 {
-        let next = self.marks.partition_point(|(offset, _)| *offset < start);
-        self.marks
+        let next = self.samples.partition_point(|(offset, _)| *offset < start);
+        self.samples
             .get(next)
             .map_or(0, |(_, before)| self.total - before)
     }
 
     /// Returns the bytes of memory not shared with the clone `earlier`.
-    pub(crate) fn memory_beside(&self, earlier: &Self) -> usize {
-        match Arc::ptr_eq(&self.marks, &earlier.marks) {
+    pub(crate) fn unshared_memory(&self, earlier: &Self) -> usize {
+        match Arc::ptr_eq(&self.samples, &earlier.samples) {
             true => 0,
-            false => self.marks.capacity() * size_of::<(Offset, u64)>(),
+            false => self.samples.capacity() * size_of::<(Offset, u64)>(),
         }
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         out.put_u64(self.total);
-        // At most `MARKS_MAX`.
-        out.put_u16(self.marks.len() as u16);
-        for (offset, before) in self.marks.iter() {
+        // At most `SAMPLES_MAX`.
+        out.put_u16(self.samples.len() as u16);
+        for (offset, before) in self.samples.iter() {
             out.put_i64(offset.0);
             out.put_u64(*before);
         }
@@ -87,10 +87,10 @@ impl GroupBytes {
         let count = usize::from(rest.try_get_u16().ok()?);
         let mark = |_| {
             let (offset, before) = (rest.try_get_i64().ok()?, rest.try_get_u64().ok()?);
-            (before <= total && count <= MARKS_MAX).then_some((Offset(offset), before))
+            (before <= total && count <= SAMPLES_MAX).then_some((Offset(offset), before))
         };
-        let marks = Arc::new((0..count).map(mark).collect::<Option<_>>()?);
-        Some(Self { total, marks })
+        let samples = Arc::new((0..count).map(mark).collect::<Option<_>>()?);
+        Some(Self { total, samples })
     }
 }
 

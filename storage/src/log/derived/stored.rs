@@ -159,7 +159,7 @@ impl DerivedState {
 
     /// Deserializes like [`Self::restore`], but rejects files from release 0.2.0, which lack group
     /// members.
-    pub(crate) fn restore_whole(
+    pub(crate) fn restore_if_complete(
         limits: ProducerLimits,
         end: Offset,
         content: &[u8],

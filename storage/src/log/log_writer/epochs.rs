@@ -12,7 +12,7 @@ pub(super) struct Epochs {
 
 impl Epochs {
     /// Creates the list from entries that are already on disk.
-    pub(super) fn stored(starts: Vec<EpochStart>) -> Self {
+    pub(super) fn from_stored(starts: Vec<EpochStart>) -> Self {
         assert!(
             starts.is_sorted_by(|one, next| one.epoch < next.epoch),
             "{starts:?}"
@@ -36,7 +36,7 @@ impl Epochs {
     }
 
     /// Returns whether the last recorded leader epoch is at least `epoch`.
-    pub(super) fn knows(&self, epoch: Epoch) -> bool {
+    pub(super) fn has_reached(&self, epoch: Epoch) -> bool {
         self.last() >= Some(epoch)
     }
 

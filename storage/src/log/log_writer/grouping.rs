@@ -14,7 +14,7 @@
 //! `engine/node/tests/node/allocations.rs` checks that the path from append to fsync stays free of
 //! allocations.
 
-use super::{Entry, InFlight, LogWriter, Sent, Waiting};
+use super::{Entry, InFlight, LogWriter, QueuedBatch, SubmittedGroup};
 use crate::disk::Disk;
 use crate::log::in_place::OpenSegment;
 use crate::log::index_file::IndexBuilder;
@@ -29,13 +29,13 @@ use std::sync::Arc;
 
 /// The segment that currently receives appends.
 #[derive(Debug)]
-pub(super) struct Active<D: Disk> {
+pub(super) struct ActiveSegment<D: Disk> {
     pub(super) base: Offset,
     pub(super) file: Arc<D::File>,
     pub(super) layout: Layout,
     /// The file position up to which the segment was zero-filled. The rest is allocated but
     /// unwritten.
-    zeros_end: u64,
+    zero_filled_end: u64,
     /// The file position past which no batch may extend.
     limit: u64,
     /// The file position where the last write group ends.
@@ -45,7 +45,7 @@ pub(super) struct Active<D: Disk> {
     /// The content of the segment's partly filled last block. Direct I/O writes whole blocks, so
     /// the next write must repeat these bytes.
     tail: Vec<u8>,
-    tail_in: Option<KeptTail>,
+    tail_in: Option<PartialBlockLocation>,
     /// The sequence number of the next write group.
     sequence: u64,
     pub(super) indexes: IndexBuilder,
@@ -56,7 +56,7 @@ pub(super) struct Active<D: Disk> {
 pub(super) struct Filling {
     buf: Option<AlignedBuf>,
     /// The index up to which the unused part of `buf` is known to contain zeros.
-    zeros_end: usize,
+    zero_filled_end: usize,
     batches: usize,
     /// The total size of the batches copied so far.
     bytes: usize,
@@ -127,14 +127,14 @@ impl GroupBuffers {
 
 /// The location of the segment's partial last block in the previous write group's buffer.
 #[derive(Debug)]
-struct KeptTail {
+struct PartialBlockLocation {
     address: usize,
     block: usize,
     /// The end of the zeroed region that follows the data in the buffer.
-    zeros_end: usize,
+    zero_filled_end: usize,
 }
 
-impl KeptTail {
+impl PartialBlockLocation {
     /// Moves the partial block, which holds `bytes` of data, to the start of `buf`. Returns the end
     /// of the zeroed region after it.
     fn move_to_front(&self, buf: &mut [u8], bytes: usize) -> usize {
@@ -143,7 +143,7 @@ impl KeptTail {
             buf[self.block..self.block + bytes].fill(0);
         }
         match self.block <= BLOCK_BYTES {
-            true => self.zeros_end,
+            true => self.zero_filled_end,
             false => BLOCK_BYTES,
         }
     }
@@ -155,7 +155,7 @@ impl<D: Disk> LogWriter<D> {
         self.fill();
         let Filling {
             buf,
-            zeros_end,
+            zero_filled_end,
             batches,
             bytes,
         } = mem::take(&mut self.filling);
@@ -163,19 +163,19 @@ impl<D: Disk> LogWriter<D> {
         let start = self.active.position;
         let prefix = self.active.tail.len();
         data.set_len(prefix + bytes);
-        if data.len() > zeros_end {
+        if data.len() > zero_filled_end {
             data[prefix + bytes..].fill(0);
         }
         let end = self.take_from_queue(batches);
         let mark = self.mark(&data[..prefix + bytes], end);
         let sequence = self.active.sequence;
         let end_position = start + bytes as u64;
-        self.active.advance(end_position, &data, zeros_end);
+        self.active.advance(end_position, &data, zero_filled_end);
         if data.len() > self.buffers.buffer_bytes {
             // This buffer will be freed, and another one may get its address.
             self.active.tail_in = None;
         }
-        let group = Sent { sequence, bytes };
+        let group = SubmittedGroup { sequence, bytes };
         self.in_flight = match self.in_flight {
             InFlight::Group { group: first, .. } => InFlight::TwoGroups(first, group),
             _ => InFlight::Group {
@@ -183,8 +183,8 @@ impl<D: Disk> LogWriter<D> {
                 is_flushing: false,
             },
         };
-        let base_offset = self.grouped.offset;
-        self.grouped = end;
+        let base_offset = self.submitted_end.offset;
+        self.submitted_end = end;
         GroupIo {
             file: Arc::clone(&self.active.file),
             data_position: block_floor(start),
@@ -240,7 +240,7 @@ impl<D: Disk> LogWriter<D> {
                     .take()
                     .filter(|kept| kept.address == buf.as_ptr().addr());
                 match kept {
-                    Some(kept) => self.filling.zeros_end = kept.move_to_front(&mut buf, at),
+                    Some(kept) => self.filling.zero_filled_end = kept.move_to_front(&mut buf, at),
                     None => buf[..at].copy_from_slice(&self.active.tail),
                 }
                 buf
@@ -255,7 +255,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Discards the partly filled write group if any of its batches were dropped from the queue.
-    pub(super) fn refill_if_cut(&mut self) {
+    pub(super) fn refill_if_truncated(&mut self) {
         if self.filling.batches > self.queue.len() {
             let Filling { buf, .. } = mem::take(&mut self.filling);
             buf.into_iter().for_each(|buf| self.buffers.keep_data(buf));
@@ -266,7 +266,7 @@ impl<D: Disk> LogWriter<D> {
     /// Removes the first `count` batches from the queue and indexes them. Returns where they end.
     fn take_from_queue(&mut self, count: usize) -> OffsetAndEpoch {
         let mut position = self.active.position;
-        let mut end = self.grouped;
+        let mut end = self.submitted_end;
         for _ in 0..count {
             let Some(Entry::Batch(batch)) = self.queue.pop_front() else {
                 unreachable!("only batches were copied")
@@ -302,13 +302,13 @@ impl<D: Disk> LogWriter<D> {
     }
 }
 
-impl<D: Disk> Active<D> {
+impl<D: Disk> ActiveSegment<D> {
     pub(super) fn new(segment: OpenSegment<D::File>) -> Self {
         Self {
             base: segment.base,
             file: segment.space.file,
             layout: segment.space.layout,
-            zeros_end: segment.space.zeros_end,
+            zero_filled_end: segment.space.zero_filled_end,
             limit: segment.space.layout.data_bytes(),
             position: segment.position,
             durable_position: segment.position,
@@ -321,25 +321,25 @@ impl<D: Disk> Active<D> {
 
     /// Returns whether `batch` fits in the segment after `group_bytes` of pending data. Its
     /// relative offset must also fit in the 31 bits that Kafka's indexes allow.
-    pub(super) fn fits(&self, batch: &Waiting, group_bytes: usize) -> bool {
+    pub(super) fn fits(&self, batch: &QueuedBatch, group_bytes: usize) -> bool {
         let end = self.position + (group_bytes + batch.bytes.len()) as u64;
         let relative = batch.end_offset.0 - self.base.0;
         end <= self.limit && relative <= i64::from(i32::MAX)
     }
 
     /// Returns whether the next write group starts in zero-filled space.
-    pub(super) fn has_zeros(&self) -> bool {
-        self.position < self.zeros_end
+    pub(super) fn is_zero_filled(&self) -> bool {
+        self.position < self.zero_filled_end
     }
 
     /// Limits the segment to `bytes` more data, which forces an early roll.
-    pub(super) fn end_after(&mut self, bytes: usize) {
+    pub(super) fn force_roll_after(&mut self, bytes: usize) {
         self.limit = self.position + bytes as u64;
     }
 
     /// Returns the number of bytes between the write position and the end of the file, including
     /// the blocks reserved for recovery metadata.
-    pub(super) fn room(&self) -> u64 {
+    pub(super) fn remaining_bytes(&self) -> u64 {
         self.layout.file_bytes() - self.position
     }
 
@@ -357,10 +357,10 @@ impl<D: Disk> Active<D> {
         self.sequence += 1;
         let rest = (end_position - block_floor(end_position)) as usize;
         let block = data.len() - BLOCK_BYTES;
-        self.tail_in = (rest > 0).then(|| KeptTail {
+        self.tail_in = (rest > 0).then(|| PartialBlockLocation {
             address: data.as_ptr().addr(),
             block,
-            zeros_end: zeros_end.max(data.len()),
+            zero_filled_end: zeros_end.max(data.len()),
         });
         if block > 0 || rest == 0 {
             self.tail.clear();

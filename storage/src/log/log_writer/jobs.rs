@@ -1,11 +1,13 @@
 //! Applies the results of background jobs to the log writer.
 
-use super::{Active, Epochs, InFlight, LogWriter, MaintenanceJob, NoRoom, SpareState, State};
+use super::{
+    ActiveSegment, DiskFullState, Epochs, InFlight, LogWriter, MaintenanceJob, SpareState, State,
+};
 use crate::disk::Disk;
 use crate::error::StorageError;
 use crate::log::events::LogEvent;
 use crate::log::in_place::OpenSegment;
-use crate::log::job::{Done, JobDone, Undone};
+use crate::log::job::{Done, JobDone, RetryState};
 use quorate_raft::{Generation, Offset, OffsetAndEpoch};
 
 impl<D: Disk> LogWriter<D> {
@@ -38,14 +40,14 @@ impl<D: Disk> LogWriter<D> {
             }
             Done::Rolled => {
                 self.is_renaming = false;
-                self.maintenance.noted_end = self.active.base;
-                let unnamed = self.unnamed.take();
+                self.maintenance.checkpointed_end = self.active.base;
+                let unnamed = self.awaiting_segment_rename.take();
                 return Ok(unnamed.map(|io| self.on_group_durable(io)));
             }
-            Done::NoRoom(why, undone) => return Ok(self.on_no_room(why, undone)),
+            Done::NoRoom(why, undone) => return Ok(self.on_disk_full(why, undone)),
             main => return Ok(self.on_main_done(main)),
         }
-        Ok(self.has_found_room())
+        Ok(self.clear_disk_full())
     }
 
     fn on_spare_step(&mut self, spare: SpareState<D>) {
@@ -53,43 +55,43 @@ impl<D: Disk> LogWriter<D> {
         self.spare = spare;
     }
 
-    fn on_no_room(&mut self, why: StorageError, undone: Undone<D>) -> Option<LogEvent> {
-        let is_of_trim = matches!(undone, Undone::Trim(_));
+    fn on_disk_full(&mut self, why: StorageError, undone: RetryState<D>) -> Option<LogEvent> {
+        let is_of_trim = matches!(undone, RetryState::Trim(_));
         match undone {
-            Undone::EpochCheckpoint => self.in_flight = InFlight::Nothing,
-            Undone::Trim(start) => {
+            RetryState::EpochCheckpoint => self.in_flight = InFlight::Nothing,
+            RetryState::Trim(start) => {
                 self.maintenance.end(MaintenanceJob::Trim);
                 self.maintenance.start.get_or_insert(start);
             }
-            Undone::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
-            Undone::Segment(segment) => {
+            RetryState::Spare(spare) => self.on_spare_step(SpareState::Preparing(spare)),
+            RetryState::Segment(segment) => {
                 self.maintenance.end(MaintenanceJob::Finish);
-                self.unfinished = Some(segment);
+                self.unsealed_segment = Some(segment);
             }
         }
-        let no_room = NoRoom {
+        let no_room = DiskFullState {
             why,
-            is_trying: false,
+            is_retrying: false,
             is_of_trim,
         };
-        let before = self.no_room.replace(no_room);
+        let before = self.disk_full.replace(no_room);
         before.is_none().then_some(LogEvent::DiskFull)
     }
 
     /// Clears the disk-full state and returns `DiskHasRoom` once all retried work has succeeded.
-    fn has_found_room(&mut self) -> Option<LogEvent> {
+    fn clear_disk_full(&mut self) -> Option<LogEvent> {
         let is_done = self.has_spare()
-            && self.unfinished.is_none()
+            && self.unsealed_segment.is_none()
             && self.maintenance.running() != Some(MaintenanceJob::Finish);
         if !is_done
             || !self
-                .no_room
+                .disk_full
                 .as_ref()
-                .is_some_and(|no_room| no_room.is_trying)
+                .is_some_and(|no_room| no_room.is_retrying)
         {
             return None;
         }
-        self.no_room = None;
+        self.disk_full = None;
         Some(LogEvent::DiskHasRoom)
     }
 
@@ -101,12 +103,12 @@ impl<D: Disk> LogWriter<D> {
         self.in_flight = InFlight::Nothing;
         match done {
             Done::EpochCheckpointWritten(epochs) => {
-                self.epochs = Epochs::stored(epochs);
-                self.has_found_room()
+                self.epochs = Epochs::from_stored(epochs);
+                self.clear_disk_full()
             }
             Done::NamesVoters => {
-                self.names_voters = true;
-                self.has_found_room()
+                self.stores_voter_set = true;
+                self.clear_disk_full()
             }
             Done::Truncated {
                 end_offset,
@@ -115,7 +117,7 @@ impl<D: Disk> LogWriter<D> {
                 unfinished,
             } => {
                 if let Some(segment) = unfinished {
-                    let before = self.unfinished.replace(segment);
+                    let before = self.unsealed_segment.replace(segment);
                     assert!(before.is_none(), "two segments are not finished");
                 }
                 Some(self.on_truncated(end_offset, generation, active))
@@ -155,12 +157,12 @@ impl<D: Disk> LogWriter<D> {
             assert_eq!(self.filling.batches(), 0, "batches for the old log end");
             self.segments.retain(|base| *base < segment.base);
             self.segments.push(segment.base);
-            self.active = Active::new(segment);
-            self.maintenance.noted_end = end_offset;
+            self.active = ActiveSegment::new(segment);
+            self.maintenance.checkpointed_end = end_offset;
         }
         self.flushed =
             OffsetAndEpoch::new(end_offset, self.epochs.last().unwrap_or(self.start.epoch));
-        self.grouped = self.flushed;
+        self.submitted_end = self.flushed;
         LogEvent::Truncated {
             generation,
             end_offset,

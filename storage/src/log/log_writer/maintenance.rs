@@ -19,9 +19,9 @@ pub(super) enum MaintenanceJob {
 pub(super) struct Maintenance {
     running: Option<MaintenanceJob>,
     /// The log end offset most recently recorded in `quorate-end.tmp`.
-    pub noted_end: Offset,
+    pub checkpointed_end: Offset,
     /// Whether a request to record the log end in `quorate-end.tmp` is pending.
-    pub wants_note: bool,
+    pub wants_end_checkpoint: bool,
     /// The state to persist in the next recovery checkpoint, if one has been requested.
     pub recovery_point: Option<StateAt>,
     /// The new log start, if a request to remove old segments is pending.
@@ -29,9 +29,9 @@ pub(super) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(super) fn new(noted_end: Offset) -> Self {
+    pub(super) fn new(checkpointed_end: Offset) -> Self {
         Self {
-            noted_end,
+            checkpointed_end,
             ..Self::default()
         }
     }

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 /// A batch in the queue.
 #[derive(Debug)]
-pub(super) struct Waiting {
+pub(super) struct QueuedBatch {
     pub bytes: Bytes,
     pub header: BatchHeader,
     pub end_offset: Offset,
@@ -17,7 +17,7 @@ pub(super) struct Waiting {
 
 #[derive(Debug)]
 pub(super) enum Entry {
-    Batch(Waiting),
+    Batch(QueuedBatch),
     Truncate {
         end_offset: Offset,
         generation: Generation,

@@ -1,17 +1,17 @@
 //! Chooses the log writer's next I/O, without blocking.
 //!
 //! `next_main` serves the head of the queue. It returns a write group or the job that must precede
-//! it, such as an epoch checkpoint or a segment roll. `next_prepare` picks a maintenance job to run
-//! concurrently. In priority order these are: recording the log end, writing a recovery point,
-//! trimming, sealing the previous segment, and preallocating the next.
+//! it, such as an epoch checkpoint or a segment roll. `next_maintenance_job` picks a maintenance
+//! job to run concurrently. In priority order these are: recording the log end, writing a recovery
+//! point, trimming, sealing the previous segment, and preallocating the next.
 
-use super::{Entry, InFlight, Io, LogWriter, MaintenanceJob, SpareState, State, Waiting};
+use super::{Entry, InFlight, Io, LogWriter, MaintenanceJob, QueuedBatch, SpareState, State};
 use crate::disk::Disk;
 use crate::log::in_place::InPlace;
 use crate::log::job::{Close, Job, Kind, Truncate};
 use crate::log::known_end::KnownEnd;
 use crate::log::recovery_point::RecoveryPointPlan;
-use crate::log::spare::{Spare, SpareInProgress};
+use crate::log::spare::{SpareInProgress, SpareSegment};
 use crate::segment::Layout;
 use quorate_raft::{Epoch, EpochStart, Offset, OffsetAndEpoch};
 use std::mem;
@@ -20,17 +20,17 @@ use std::sync::Arc;
 impl<D: Disk> LogWriter<D> {
     pub(super) fn next_main(&mut self) -> Option<Io<D>> {
         if self.state == State::Closing && self.waits_for_room() {
-            self.give_up_waiting();
+            self.drop_blocked_work();
         }
         if self.is_renaming {
             return self.next_group();
         }
-        self.leave_segment_without_zeros();
+        self.roll_to_zero_filled_segment();
         match self.queue.front() {
             Some(Entry::Truncate { .. }) => self.start_truncate(),
             Some(Entry::Replace { .. }) => self.start_replace(),
             Some(Entry::Batch(batch)) => {
-                if !self.epochs.knows(batch.epoch) {
+                if !self.epochs.has_reached(batch.epoch) {
                     let start = (batch.epoch, batch.header.base_offset);
                     (!self.waits_for_room()).then(|| self.start_epoch(start.0, start.1))
                 } else if self.epochs.is_stale() {
@@ -87,13 +87,13 @@ impl<D: Disk> LogWriter<D> {
     /// Returns the next maintenance job. Maintenance runs concurrently with write groups and
     /// checkpoints, but never with jobs that consume the preallocated segment or change the
     /// directory.
-    pub(super) fn next_prepare(&mut self) -> Option<Io<D>> {
+    pub(super) fn next_maintenance_job(&mut self) -> Option<Io<D>> {
         let is_busy = self.is_renaming || self.in_flight == InFlight::Job;
         if is_busy || self.is_preparing() {
             return None;
         }
-        if mem::take(&mut self.maintenance.wants_note) && self.has_unnoted_end() {
-            return Some(self.start_note());
+        if mem::take(&mut self.maintenance.wants_end_checkpoint) && self.has_unnoted_end() {
+            return Some(self.start_end_checkpoint());
         }
         if let Some(point) = self.start_recovery_point() {
             return Some(point);
@@ -102,9 +102,9 @@ impl<D: Disk> LogWriter<D> {
             self.trim_without_roll();
         }
         // Trimming frees space, so it must not wait for indexes that are blocked by a full disk.
-        let may_trim = match &self.no_room {
-            Some(no_room) if !no_room.is_trying => !no_room.is_of_trim,
-            _ => self.unfinished.is_none(),
+        let may_trim = match &self.disk_full {
+            Some(no_room) if !no_room.is_retrying => !no_room.is_of_trim,
+            _ => self.unsealed_segment.is_none(),
         };
         if may_trim && let Some(trim) = self.start_trim() {
             return Some(trim);
@@ -112,7 +112,7 @@ impl<D: Disk> LogWriter<D> {
         if self.waits_for_room() {
             return None;
         }
-        if let Some(segment) = self.unfinished.take() {
+        if let Some(segment) = self.unsealed_segment.take() {
             self.maintenance.begin(MaintenanceJob::Finish);
             return Some(self.side_job(Kind::FinishSegment(segment)));
         }
@@ -121,7 +121,7 @@ impl<D: Disk> LogWriter<D> {
         }
         if self.has_nothing_to_retry() {
             // Only the completion of a job can report that the disk is no longer full.
-            return Some(self.start_note());
+            return Some(self.start_end_checkpoint());
         }
         self.next_spare_step()
     }
@@ -129,11 +129,11 @@ impl<D: Disk> LogWriter<D> {
     /// Returns whether a retry is due, but the work that found the disk full has become
     /// unnecessary, for example because a snapshot has replaced the log.
     pub(super) fn has_nothing_to_retry(&self) -> bool {
-        self.no_room
+        self.disk_full
             .as_ref()
-            .is_some_and(|no_room| no_room.is_trying)
+            .is_some_and(|no_room| no_room.is_retrying)
             && self.has_spare()
-            && self.unfinished.is_none()
+            && self.unsealed_segment.is_none()
             && self.maintenance.start.is_none()
             && self.in_flight != InFlight::Checkpoint
     }
@@ -155,8 +155,8 @@ impl<D: Disk> LogWriter<D> {
 
     /// Returns whether the log's current format allows `batch`. A batch with a voter set must wait
     /// until `quorate-log` declares that the log stores voter sets.
-    pub(super) fn may_write(&self, batch: &Waiting) -> bool {
-        self.names_voters || !batch.names_voters
+    pub(super) fn may_write(&self, batch: &QueuedBatch) -> bool {
+        self.stores_voter_set || !batch.names_voters
     }
 
     fn name_voters(&mut self) -> Io<D> {
@@ -165,7 +165,7 @@ impl<D: Disk> LogWriter<D> {
     }
 
     /// Returns whether the next operation requires a new segment.
-    pub(super) fn needs_spare(&self) -> bool {
+    pub(super) fn needs_new_segment(&self) -> bool {
         match self.queue.front() {
             Some(Entry::Truncate { .. }) => true,
             Some(Entry::Batch(batch)) => !self.active.fits(batch, 0),
@@ -178,27 +178,29 @@ impl<D: Disk> LogWriter<D> {
     /// Returns whether work is blocked by a full disk until [`LogWriter::try_again`] is called.
     #[must_use]
     pub fn waits_for_room(&self) -> bool {
-        self.no_room
+        self.disk_full
             .as_ref()
-            .is_some_and(|no_room| !no_room.is_trying)
+            .is_some_and(|no_room| !no_room.is_retrying)
     }
 
     /// Drops queued work that a full disk blocks, so that the log can close. None of it has been
     /// acknowledged.
-    fn give_up_waiting(&mut self) {
+    fn drop_blocked_work(&mut self) {
         let needs_file = match self.queue.front() {
             Some(Entry::Batch(batch)) => {
-                self.epochs.is_stale() || !self.epochs.knows(batch.epoch) || !self.may_write(batch)
+                self.epochs.is_stale()
+                    || !self.epochs.has_reached(batch.epoch)
+                    || !self.may_write(batch)
             }
             _ => false,
         };
-        if needs_file || (self.needs_spare() && !self.has_spare()) {
+        if needs_file || (self.needs_new_segment() && !self.has_spare()) {
             self.queue.clear();
-            self.refill_if_cut();
+            self.refill_if_truncated();
             self.appended = self.flushed;
             self.voter_sets.truncate_to(self.flushed.offset);
             // The derived state includes the dropped batches.
-            self.producers = None;
+            self.derived_state = None;
         }
     }
 
@@ -210,7 +212,7 @@ impl<D: Disk> LogWriter<D> {
     /// checkpoint's offset is durable and earlier segments are sealed.
     fn start_recovery_point(&mut self) -> Option<Io<D>> {
         let flushed = self.flushed.offset;
-        let is_ready = self.unfinished.is_none() && !self.waits_for_room();
+        let is_ready = self.unsealed_segment.is_none() && !self.waits_for_room();
         let producers = self
             .maintenance
             .recovery_point
@@ -232,10 +234,10 @@ impl<D: Disk> LogWriter<D> {
 
     /// Starts the job that records the log end. It counts as maintenance, so it cannot race with a
     /// truncation and store a stale end.
-    fn start_note(&mut self) -> Io<D> {
+    fn start_end_checkpoint(&mut self) -> Io<D> {
         self.maintenance.begin(MaintenanceJob::Note);
-        self.maintenance.noted_end = self.flushed.offset;
-        self.side_job(Kind::NoteEnd(KnownEnd::writing(
+        self.maintenance.checkpointed_end = self.flushed.offset;
+        self.side_job(Kind::NoteEnd(KnownEnd::for_active_segment(
             self.flushed.offset,
             self.active.base,
         )))
@@ -257,7 +259,7 @@ impl<D: Disk> LogWriter<D> {
 
     /// Takes the preallocated segment if it is ready and can hold `bytes`. If it is too small,
     /// schedules a larger one.
-    pub(super) fn take_spare(&mut self, bytes: usize) -> Option<Spare<D::File>> {
+    pub(super) fn take_spare(&mut self, bytes: usize) -> Option<SpareSegment<D::File>> {
         if self.is_preparing() {
             return None;
         }
@@ -285,7 +287,7 @@ impl<D: Disk> LogWriter<D> {
             _ => 0,
         };
         // Recovery accepts only one unsealed segment before the last.
-        if self.unfinished.is_some() {
+        if self.unsealed_segment.is_some() {
             return None;
         }
         let spare = self.take_spare(bytes)?;
@@ -306,7 +308,7 @@ impl<D: Disk> LogWriter<D> {
         if self.is_preparing() {
             return None;
         }
-        if cuts && self.no_room.is_some() && end_offset >= self.active.base {
+        if cuts && self.disk_full.is_some() && end_offset >= self.active.base {
             self.queue.pop_front();
             let epoch = self.epochs.before(end_offset).unwrap_or(self.start.epoch);
             let in_place = InPlace {
@@ -318,10 +320,10 @@ impl<D: Disk> LogWriter<D> {
             return Some(self.job(Kind::TruncateInPlace(in_place, generation)));
         }
         // Sealing must complete first, because truncation may shorten or delete that segment.
-        if cuts && self.unfinished.is_some() {
+        if cuts && self.unsealed_segment.is_some() {
             return None;
         }
-        let spare = if cuts {
+        let spare_segment = if cuts {
             Some(self.take_spare(0)?)
         } else {
             None
@@ -335,7 +337,7 @@ impl<D: Disk> LogWriter<D> {
             end_offset,
             generation,
             index_interval_bytes: self.config.index_interval_bytes,
-            spare,
+            spare_segment,
         };
         Some(self.job(Kind::Truncate(truncate)))
     }
@@ -346,17 +348,17 @@ impl<D: Disk> LogWriter<D> {
         }
         let close = Close {
             segments: self.segments.clone(),
-            is_disk_full: self.no_room.is_some(),
+            is_disk_full: self.disk_full.is_some(),
             at: self.active.seal_at(),
-            unfinished: self.unfinished.take().into_iter().collect(),
+            unsealed_segments: self.unsealed_segment.take().into_iter().collect(),
             indexes: self.active.indexes.clone().finish(),
             end_offset: self.flushed.offset,
             epoch: self.flushed.epoch,
             epochs: self.epochs.to_vec(),
             is_checkpoint_stale: self.epochs.is_stale(),
-            producers: self.producers.take(),
+            derived_state: self.derived_state.take(),
             voters: self.voter_sets.encode(),
-            spare: self.spare_in_progress(),
+            spare_segment: self.spare_in_progress(),
         };
         Some(self.job(Kind::Close(close)))
     }

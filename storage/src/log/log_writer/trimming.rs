@@ -5,7 +5,7 @@ use crate::disk::Disk;
 use crate::log::events::LogEvent;
 use crate::log::job::Kind;
 use crate::log::shorten::{NextSegment, Replace, Trim};
-use crate::log::spare::{STEP_BYTES_MAX, Spare, SpareInProgress};
+use crate::log::spare::{STEP_BYTES_MAX, SpareInProgress, SpareSegment};
 use crate::segment::Layout;
 use quorate_raft::{Generation, OffsetAndEpoch};
 use std::mem;
@@ -38,13 +38,13 @@ impl<D: Disk> LogWriter<D> {
 
     pub(super) fn on_trimmed(&mut self, start: OffsetAndEpoch) {
         self.segments.retain(|base| *base >= start.offset);
-        self.unfinished
+        self.unsealed_segment
             .take_if(|segment| segment.indexes.base < start.offset);
 
         // Recovery ignores obsolete checkpoint entries. Older releases do not, and they can still
         // open a log with static voters, so rewrite the file in that case.
         self.epochs
-            .trim(start.offset, self.appended.offset, !self.names_voters);
+            .trim(start.offset, self.appended.offset, !self.stores_voter_set);
         self.start = start;
     }
 
@@ -60,14 +60,14 @@ impl<D: Disk> LogWriter<D> {
         else {
             unreachable!("a replacement is next");
         };
-        self.unfinished = None;
+        self.unsealed_segment = None;
         let layout = Layout::for_data(self.config.segment_bytes);
         let next = SpareState::Preparing(SpareInProgress::new(layout, self.identity));
         let spare = match mem::replace(&mut self.spare, next) {
             SpareState::Ready(spare) => NextSegment::Ready(spare),
             SpareState::Preparing(mut spare) => {
                 // The leader keeps the records after its snapshot only for a moment.
-                spare.skips_zeros = spare.bytes_left() > STEP_BYTES_MAX;
+                spare.skips_zero_fill = spare.bytes_left() > STEP_BYTES_MAX;
                 NextSegment::InProgress(spare)
             }
             SpareState::InFlight => unreachable!("nothing is prepared"),
@@ -78,9 +78,9 @@ impl<D: Disk> LogWriter<D> {
             segments: self.segments.clone(),
             spare,
             identity: self.identity,
-            names_voters: names_voters && !self.names_voters,
+            stores_voter_set: names_voters && !self.stores_voter_set,
         };
-        self.names_voters |= names_voters;
+        self.stores_voter_set |= names_voters;
         Some(self.job(Kind::Replace(replace)))
     }
 
@@ -88,16 +88,16 @@ impl<D: Disk> LogWriter<D> {
         &mut self,
         at: OffsetAndEpoch,
         generation: Generation,
-        active: Spare<D::File>,
+        active: SpareSegment<D::File>,
     ) -> LogEvent {
         self.segments = vec![at.offset];
         self.active = self.begin_active(at.offset, active);
-        self.epochs = Epochs::stored(Vec::new());
+        self.epochs = Epochs::from_stored(Vec::new());
         self.generation = generation;
         self.start = at;
-        self.maintenance.noted_end = at.offset;
+        self.maintenance.checkpointed_end = at.offset;
         self.flushed = at;
-        self.grouped = self.flushed;
+        self.submitted_end = self.flushed;
         LogEvent::Replaced { generation, at }
     }
 }

@@ -11,7 +11,7 @@ pub(crate) struct ProducerChanges {
     /// The changed producers, least recently active first.
     changed: Box<[Producer]>,
     /// Producers whose last batch is before this offset are forgotten.
-    known_from: Offset,
+    retained_from: Offset,
     forgotten_below: Offset,
 }
 
@@ -21,10 +21,10 @@ impl ProducerChanges {
     }
 
     /// Merges this delta with the preceding one.
-    pub(crate) fn after(&self, earlier: &Self) -> Self {
+    pub(crate) fn merged_with(&self, earlier: &Self) -> Self {
         let newer: HashSet<i64> = self.changed.iter().map(|one| one.id).collect();
         let stays =
-            |one: &&Producer| one.last_base() >= self.known_from && !newer.contains(&one.id);
+            |one: &&Producer| one.last_base() >= self.retained_from && !newer.contains(&one.id);
         let older = earlier.changed.iter().filter(stays);
         Self {
             changed: older.chain(&self.changed).copied().collect(),
@@ -45,8 +45,8 @@ impl Producers {
         changed.reverse();
         ProducerChanges {
             changed,
-            known_from: self.known_from(),
-            forgotten_below: self.forgotten_below,
+            retained_from: self.known_from(),
+            forgotten_below: self.evicted_below,
         }
     }
 
@@ -62,10 +62,10 @@ impl Producers {
             };
             self.link_newest(index);
         }
-        while self.known_from() < changes.known_from {
+        while self.known_from() < changes.retained_from {
             self.forget_oldest();
         }
-        self.forgotten_below = self.forgotten_below.max(changes.forgotten_below);
+        self.evicted_below = self.evicted_below.max(changes.forgotten_below);
     }
 
     pub(super) fn known_from(&self) -> Offset {

@@ -1,6 +1,6 @@
 //! Serializes the producer table. See `derived/stored.rs` for the layout.
 
-use super::{BATCHES_KEPT, KNOWN_MAX, Kept, Producer, ProducerLimits, Producers};
+use super::{BATCHES_KEPT, DUPLICATE_WINDOW, Producer, ProducerLimits, Producers, RecentBatch};
 use bytes::{Buf, BufMut};
 use quorate_raft::Offset;
 
@@ -30,7 +30,7 @@ impl Producers {
         }
         if has_forgotten {
             // Producers are evicted in log order, so all of those wrote before the oldest one here.
-            producers.forgotten_below = producers.known_from().min(end).max(Offset(1));
+            producers.evicted_below = producers.known_from().min(end).max(Offset(1));
         }
         Some(producers)
     }
@@ -39,10 +39,10 @@ impl Producers {
 fn put_producer(content: &mut Vec<u8>, producer: &Producer) {
     content.put_i64(producer.id);
     content.put_i16(producer.epoch);
-    content.put_i64(producer.known);
+    content.put_i64(producer.known_sequences);
     // The cast is lossless, because the count is at most `BATCHES_KEPT`.
-    content.put_u8(producer.kept_count as u8);
-    for kept in producer.kept() {
+    content.put_u8(producer.recent_count as u8);
+    for kept in producer.recent_batches() {
         content.put_i32(kept.first);
         content.put_i32(kept.last);
         content.put_i64(kept.base.0);
@@ -52,18 +52,18 @@ fn get_producer(rest: &mut &[u8]) -> Option<Producer> {
     let mut producer = Producer {
         id: rest.try_get_i64().ok()?,
         epoch: rest.try_get_i16().ok()?,
-        kept: [Kept::default(); BATCHES_KEPT],
-        known: rest.try_get_i64().ok()?,
-        kept_count: usize::from(rest.try_get_u8().ok()?),
+        recent: [RecentBatch::default(); BATCHES_KEPT],
+        known_sequences: rest.try_get_i64().ok()?,
+        recent_count: usize::from(rest.try_get_u8().ok()?),
     };
     let is_sane = producer.id >= 0
         && producer.epoch >= 0
-        && (1..=KNOWN_MAX).contains(&producer.known)
-        && (1..=BATCHES_KEPT).contains(&producer.kept_count);
+        && (1..=DUPLICATE_WINDOW).contains(&producer.known_sequences)
+        && (1..=BATCHES_KEPT).contains(&producer.recent_count);
     if !is_sane {
         return None;
     }
-    for kept in &mut producer.kept[..producer.kept_count] {
+    for kept in &mut producer.recent[..producer.recent_count] {
         kept.first = rest.try_get_i32().ok().filter(|first| *first >= 0)?;
         kept.last = rest.try_get_i32().ok().filter(|last| *last >= 0)?;
         kept.base = Offset(rest.try_get_i64().ok().filter(|base| *base >= 0)?);

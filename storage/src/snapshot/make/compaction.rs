@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 
 /// The maximum number of log bytes kept in memory between compaction's read and write passes. It
 /// equals the default segment size, because rereading the active segment cannot use the page cache.
-pub(super) const HELD_BYTES_MAX: usize = 64 << 20;
+pub(super) const BUFFERED_BYTES_MAX: usize = 64 << 20;
 
 /// The keys written since the previous snapshot.
 pub(super) struct NewKeys {
@@ -28,7 +28,7 @@ pub(super) struct NewKeys {
     latest: Latest,
     first_tombstone: Offset,
     /// The newest log chunks, buffered for the write pass.
-    held: VecDeque<Piece>,
+    buffered_chunks: VecDeque<Piece>,
 }
 
 impl SnapshotPlan {
@@ -47,14 +47,14 @@ impl SnapshotPlan {
             keys: KeyMap::new(start, records.min(self.keys_max).max(1)),
             latest: Latest::new(start),
             first_tombstone: Offset(i64::MAX),
-            held: VecDeque::new(),
+            buffered_chunks: VecDeque::new(),
         };
         let mut retainer = Retainer::default();
         let mut take = |header: &BatchHeader, batch: &[u8]| {
             if !header.is_control() {
                 let is_first = summary.end.offset == start;
                 let count = usize::try_from(header.count).unwrap_or_default();
-                if !new.keys.has_room(count) || header.end_offset() > new.keys.end() {
+                if !new.keys.has_capacity(count) || header.end_offset() > new.keys.end() {
                     if !is_first {
                         return Ok(false);
                     }
@@ -75,15 +75,18 @@ impl SnapshotPlan {
                     return Ok(false);
                 }
             }
-            summary.follow(header, batch);
+            summary.apply_batch(header, batch);
             Ok(true)
         };
         let mut held_bytes = 0;
         self.each_piece(disk, start..limit, pace, |piece| {
             let goes_on = each_batch(&piece, &mut take)?;
             held_bytes += piece.bytes.len();
-            new.held.push_back(piece);
-            while let Some(oldest) = new.held.pop_front_if(|_| held_bytes > self.held_bytes_max) {
+            new.buffered_chunks.push_back(piece);
+            while let Some(oldest) = new
+                .buffered_chunks
+                .pop_front_if(|_| held_bytes > self.held_bytes_max)
+            {
                 held_bytes -= oldest.bytes.len();
             }
             Ok(goes_on)
@@ -173,9 +176,12 @@ impl SnapshotPlan {
                 Ok(is_left_out || keep(header, batch, true)?)
             })
         };
-        let held_from = new.held.front().map_or(end, |piece| piece.offsets.start);
+        let held_from = new
+            .buffered_chunks
+            .front()
+            .map_or(end, |piece| piece.offsets.start);
         self.each_piece(disk, self.start()..held_from, pace, &mut write)?;
-        for piece in new.held {
+        for piece in new.buffered_chunks {
             if !pace(piece.bytes.len() as u64) {
                 return Err(SnapshotError::Stopped);
             }

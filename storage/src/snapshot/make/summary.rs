@@ -23,7 +23,7 @@ pub(super) struct Summary {
 
 impl Summary {
     /// Applies the next batch of the log.
-    pub(super) fn follow(&mut self, header: &BatchHeader, batch: &[u8]) {
+    pub(super) fn apply_batch(&mut self, header: &BatchHeader, batch: &[u8]) {
         self.state.follow(Instant(0), header, batch);
         if !header.is_control() {
             self.last_record = Some(header.last_offset());
@@ -60,10 +60,10 @@ impl Summary {
         let Some(last) = last else {
             return;
         };
-        if last.rest.data_end > from {
-            self.last_record = Some(Offset(last.rest.data_end.0 - 1));
+        if last.other_state.data_end > from {
+            self.last_record = Some(Offset(last.other_state.data_end.0 - 1));
         }
-        let before = std::mem::replace(&mut self.state, last.rest.clone());
+        let before = std::mem::replace(&mut self.state, last.other_state.clone());
         self.state.producers = before.producers;
         self.state.group_offsets = before.group_offsets;
         for set in outline.voter_sets() {
@@ -99,7 +99,7 @@ impl SnapshotPlan {
     ///
     /// Stops early at a batch without a timestamp, because its age is unknown. Batches below
     /// [`Self::surplus_end`] never stop it, since they expire regardless of timestamps.
-    pub(super) fn pass_deleted<D: Disk>(
+    pub(super) fn apply_expired_batches<D: Disk>(
         &self,
         disk: &D,
         summary: &mut Summary,
@@ -112,7 +112,7 @@ impl SnapshotPlan {
                 each_batch(&piece, |header, batch| {
                     let goes = header.max_timestamp >= 0 || header.end_offset() <= surplus_end;
                     if goes {
-                        summary.follow(header, batch);
+                        summary.apply_batch(header, batch);
                     }
                     Ok(goes)
                 })

@@ -30,7 +30,7 @@ pub(super) fn read_latest<D: Disk>(
     if snapshot.first_tombstone.is_some() {
         return read_batches(disk, path, snapshot, pace, see);
     }
-    let replaced = find_replaced(disk, path, snapshot, keys_max, pace)?;
+    let replaced = find_superseded(disk, path, snapshot, keys_max, pace)?;
     let (mut retainer, mut number) = (Retainer::default(), -1);
     read_batches(disk, path, snapshot, pace, |header, batch| {
         let stays = retainer.retain(header, batch, |_| {
@@ -49,7 +49,7 @@ pub(super) fn read_latest<D: Disk>(
 
 /// Returns the set of records that a later record with the same key supersedes. Records are
 /// identified by their index in the snapshot, because offsets can have large gaps.
-fn find_replaced<D: Disk>(
+fn find_superseded<D: Disk>(
     disk: &D,
     path: &Path,
     snapshot: &SnapshotInfo,
@@ -67,7 +67,7 @@ fn find_replaced<D: Disk>(
             retainer.look_at(header, batch, |record| {
                 let key = record.key.filter(|_| number >= from && first.is_none());
                 match key {
-                    Some(key) if keys.has_room(1) && number < keys.end() => {
+                    Some(key) if keys.has_capacity(1) && number < keys.end() => {
                         if let Some(older) = keys.get(key) {
                             replaced.add(older);
                         }

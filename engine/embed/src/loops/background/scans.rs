@@ -1,6 +1,6 @@
 //! The thread for large reads of consumers. It runs only on an idle CPU.
 
-use super::threads::{Counted, STEPS_MAX, Thread, Threads, Worker};
+use super::threads::{QUEUED_JOBS_MAX, QueuedJobGuard, Thread, Threads, Worker};
 use super::{Done, Mailbox};
 use crate::thread_group;
 use quorate_replica::replica::ReadId;
@@ -11,7 +11,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::time::Instant;
 
-type Scan = (ReadId, ReadPlan, Instant, Counted, Arc<Mailbox<Done>>);
+type Scan = (
+    ReadId,
+    ReadPlan,
+    Instant,
+    QueuedJobGuard,
+    Arc<Mailbox<Done>>,
+);
 
 #[derive(Clone)]
 pub(super) struct Scans {
@@ -32,7 +38,7 @@ impl Scans {
     /// Starts the idle-priority scan thread. If it is starved of CPU, it passes queued reads to the
     /// regular read thread.
     pub(super) fn start(threads: Threads) -> io::Result<Self> {
-        let (queue, scans) = sync_channel::<Scan>(STEPS_MAX);
+        let (queue, scans) = sync_channel::<Scan>(QUEUED_JOBS_MAX);
         let progress = Arc::new(IdleReads::default());
         let (idle, others) = (Arc::clone(&progress), threads.clone());
         let run = move || {

@@ -15,15 +15,15 @@ use std::time::Duration;
 
 /// Capacity of each worker's job queue. Far fewer jobs are normally pending: one storage job, one
 /// state file, dozens of reads and one lookup per peer.
-pub(super) const STEPS_MAX: usize = 4096;
+pub(super) const QUEUED_JOBS_MAX: usize = 4096;
 
 /// Capacity of a loop's result mailbox. It exceeds a job queue's capacity, so that workers never
 /// have to wait for a loop.
-pub(super) const RESULTS_MAX: usize = 4 * STEPS_MAX;
+pub(super) const RESULTS_MAX: usize = 4 * QUEUED_JOBS_MAX;
 
 /// Pause between segment preallocation steps, which leaves the disk to commits. Steps are few,
 /// because one delays a concurrent commit about equally whatever its size.
-const SPARE_PAUSE: Duration = Duration::from_millis(10);
+const PREALLOCATION_PAUSE: Duration = Duration::from_millis(10);
 
 /// Each worker's thread name, and whether it runs at a lower CPU priority.
 const THREADS: [(&str, bool); 13] = [
@@ -71,21 +71,21 @@ pub(crate) struct Worker {
 }
 
 /// A background job that produces a result for a loop.
-type Step = Box<dyn FnOnce(&mut Worker) -> Done + Send>;
+type BackgroundJob = Box<dyn FnOnce(&mut Worker) -> Done + Send>;
 
 /// A queued job: its target thread, and a closure that runs it and delivers the result.
-type Order = (Thread, Box<dyn FnOnce(&mut Worker) + Send>);
+type QueuedJob = (Thread, Box<dyn FnOnce(&mut Worker) + Send>);
 
 #[derive(Clone)]
 pub(super) struct Threads {
-    queues: Vec<SyncSender<Order>>,
+    queues: Vec<SyncSender<QueuedJob>>,
     counts: Arc<BackgroundCounts>,
 }
 
 /// A guard that counts a job in the queue length metric until dropped.
-pub(super) struct Counted(Thread, Arc<BackgroundCounts>);
+pub(super) struct QueuedJobGuard(Thread, Arc<BackgroundCounts>);
 
-impl Counted {
+impl QueuedJobGuard {
     fn gauge(&self) -> &AtomicI64 {
         match self.0 {
             Thread::Votes | Thread::Files | Thread::Spare => &self.1.files,
@@ -109,7 +109,7 @@ impl Counted {
     }
 }
 
-impl Drop for Counted {
+impl Drop for QueuedJobGuard {
     fn drop(&mut self) {
         self.gauge().fetch_sub(1, Ordering::Relaxed);
     }
@@ -118,7 +118,7 @@ impl Drop for Counted {
 impl Threads {
     pub(super) fn start(counts: &Arc<BackgroundCounts>) -> io::Result<Self> {
         let start = |(name, gives_way): (&str, bool)| {
-            let (queue, orders) = sync_channel(STEPS_MAX);
+            let (queue, orders) = sync_channel(QUEUED_JOBS_MAX);
             thread_group::spawn(name, move || {
                 if gives_way {
                     give_way_to_loops();
@@ -134,13 +134,13 @@ impl Threads {
         })
     }
 
-    pub(super) fn count(&self, thread: Thread) -> Counted {
-        let counted = Counted(thread, Arc::clone(&self.counts));
+    pub(super) fn count(&self, thread: Thread) -> QueuedJobGuard {
+        let counted = QueuedJobGuard(thread, Arc::clone(&self.counts));
         counted.gauge().fetch_add(1, Ordering::Relaxed);
         counted
     }
 
-    pub(super) fn run(&self, thread: Thread, results: Arc<Mailbox<Done>>, step: Step) {
+    pub(super) fn run(&self, thread: Thread, results: Arc<Mailbox<Done>>, step: BackgroundJob) {
         let counted = self.count(thread);
         self.send((
             thread,
@@ -150,7 +150,7 @@ impl Threads {
 
     /// Asks the `names` worker to spawn a thread for `step`. If spawning fails, `failed` builds the
     /// result.
-    pub(super) fn run_alone(
+    pub(super) fn run_on_new_thread(
         &self,
         results: Arc<Mailbox<Done>>,
         step: impl FnOnce() -> Done + Send + 'static,
@@ -167,7 +167,7 @@ impl Threads {
         self.send((Thread::Names, Box::new(start)));
     }
 
-    fn send(&self, order: Order) {
+    fn send(&self, order: QueuedJob) {
         let thread = if order.0 == Thread::Spare {
             Thread::Files
         } else {
@@ -175,18 +175,18 @@ impl Threads {
         };
         match self.queues[thread as usize].try_send(order) {
             Ok(()) => {}
-            Err(TrySendError::Full(_)) => panic!("more than {STEPS_MAX} background tasks"),
+            Err(TrySendError::Full(_)) => panic!("more than {QUEUED_JOBS_MAX} background tasks"),
             Err(TrySendError::Disconnected(_)) => panic!("a background thread ended"),
         }
     }
 }
 
-fn work(orders: &Receiver<Order>) {
+fn work(orders: &Receiver<QueuedJob>) {
     let (mut worker, mut slow) = (Worker::default(), VecDeque::new());
     loop {
         let next = match slow.is_empty() {
             true => orders.recv().map_err(RecvTimeoutError::from),
-            false => orders.recv_timeout(SPARE_PAUSE),
+            false => orders.recv_timeout(PREALLOCATION_PAUSE),
         };
         let step = match next {
             Ok((Thread::Spare, step)) => {

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 const SIZE_CLASSES: usize = 12;
 
 /// Approximate number of write groups in the moving average of baseline latency.
-const AVERAGED: i64 = 8;
+const MOVING_AVERAGE_GROUPS: i64 = 8;
 
 /// The size and latency of a completed write group.
 #[derive(Clone, Copy, Debug)]
@@ -17,22 +17,25 @@ pub(crate) struct TimedGroup {
     pub bytes: u64,
     pub time_ns: i64,
     /// The part of the latency attributed to concurrent zero-filling.
-    pub zeros_delay_ns: i64,
+    pub zero_fill_delay_ns: i64,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Delays {
     /// Baseline write group latency without background work, per size class.
-    usual_ns: [Option<i64>; SIZE_CLASSES],
+    baseline_ns: [Option<i64>; SIZE_CLASSES],
     /// Number of zero-filling steps that had finished when the last write group started.
-    zeros_ended: u64,
+    zero_fill_steps_done: u64,
     others_ended: u64,
     last_flushed: Instant,
 }
 
 impl Delays {
     pub(crate) fn on_start(&mut self, budget: &DiskBudget) {
-        (self.zeros_ended, self.others_ended) = (budget.zeros.ended(), budget.others.ended());
+        (self.zero_fill_steps_done, self.others_ended) = (
+            budget.zero_fill.completed_steps(),
+            budget.others.completed_steps(),
+        );
     }
 
     /// Records a completed write group. Charges its delay to the budget if it overlapped background
@@ -49,22 +52,22 @@ impl Delays {
         self.last_flushed = times.flushed;
         let time_ns = times.flushed.0.saturating_sub(start.0).cast_signed();
         let class = ((bytes / BLOCK_BYTES as u64 + 1).ilog2() as usize).min(SIZE_CLASSES - 1);
-        let met_zeros = budget.zeros.has_run_since(self.zeros_ended);
-        let mut zeros_delay_ns = 0;
+        let met_zeros = budget.zero_fill.has_run_since(self.zero_fill_steps_done);
+        let mut zero_fill_delay_ns = 0;
         if met_zeros || budget.others.has_run_since(self.others_ended) {
-            let usual_ns = self.usual_ns[..=class].iter().rev().flatten().next();
+            let usual_ns = self.baseline_ns[..=class].iter().rev().flatten().next();
             // Without a baseline, charge the full latency. The resulting pause produces a baseline.
             let delay_ns = time_ns - usual_ns.unwrap_or(&0);
             budget.charge(budget.clock.instant(), delay_ns);
-            zeros_delay_ns = if met_zeros { delay_ns } else { 0 };
+            zero_fill_delay_ns = if met_zeros { delay_ns } else { 0 };
         } else {
-            let usual_ns = self.usual_ns[class].get_or_insert(time_ns);
-            *usual_ns += (time_ns - *usual_ns) / AVERAGED;
+            let usual_ns = self.baseline_ns[class].get_or_insert(time_ns);
+            *usual_ns += (time_ns - *usual_ns) / MOVING_AVERAGE_GROUPS;
         }
         TimedGroup {
             bytes,
             time_ns,
-            zeros_delay_ns,
+            zero_fill_delay_ns,
         }
     }
 }
@@ -85,15 +88,15 @@ mod tests {
                 written: started,
                 flushed: started.plus_ms(ms),
             };
-            delays.on_end(&budget, times, bytes).zeros_delay_ns / 1_000_000
+            delays.on_end(&budget, times, bytes).zero_fill_delay_ns / 1_000_000
         };
-        drop(budget.zeros.begin());
+        drop(budget.zero_fill.begin());
         assert_eq!(zeros_delay_ms(300, 1, &|| ()), 0);
         assert_eq!(zeros_delay_ms(1 << 20, 8, &|| ()), 0);
         assert_eq!(budget.pause_end_ns.load(Relaxed), 0);
         assert_eq!(zeros_delay_ms(300, 9, &|| drop(budget.others.begin())), 0);
         assert!(budget.pause_end_ns.load(Relaxed) >= 64_000_000);
-        let _running = budget.zeros.begin();
+        let _running = budget.zero_fill.begin();
         assert_eq!(zeros_delay_ms(300, 9, &|| ()), 8);
         assert_eq!(zeros_delay_ms(1 << 20, 9, &|| ()), 1);
     }

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// While clients are appending, the scrubber reads for at most 1/20 of the time.
-const TIME_PER_READING: u64 = 20;
+const ELAPSED_PER_READ_TIME: u64 = 20;
 
 /// Maximum pause between scrub reads, so that one disk stall cannot halt scrubbing for long.
 const PAUSE_MAX_MS: u64 = 5_000;
@@ -29,7 +29,7 @@ impl ScrubThrottle {
         while budget.clock.instant() < self.until && !thread_group::is_stopping() {
             std::thread::sleep(CHECK);
         }
-        std::thread::sleep(budget.pause());
+        std::thread::sleep(budget.remaining_pause());
         let _step = budget.others.begin();
         let start = budget.clock.instant();
         let result = read();
@@ -37,7 +37,7 @@ impl ScrubThrottle {
         let log_bytes = budget.log_bytes.load(Relaxed);
         if log_bytes > std::mem::replace(&mut self.log_bytes, log_bytes) {
             let read_ms = budget.clock.instant().ms_since(start);
-            self.until = start.plus_ms((read_ms * TIME_PER_READING).min(PAUSE_MAX_MS));
+            self.until = start.plus_ms((read_ms * ELAPSED_PER_READ_TIME).min(PAUSE_MAX_MS));
         }
         result
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 const FAR_BEHIND_BYTES: i64 = 8 << 20;
 
 /// Cap on a background job's recorded lag or lead.
-const DISTANCE_BYTES_MAX: i64 = 2 * FAR_BEHIND_BYTES;
+const LAG_BYTES_MAX: i64 = 2 * FAR_BEHIND_BYTES;
 
 /// Time without a step after which a job counts as idle and its lag is reset.
 const IDLE_MS: u64 = 1_000;
@@ -47,7 +47,7 @@ impl Share {
         let behind = (self.behind_bytes.load(Relaxed))
             .saturating_add_unsigned(grown.saturating_mul(self.per_log_byte))
             .saturating_sub_unsigned(bytes)
-            .clamp(-DISTANCE_BYTES_MAX, DISTANCE_BYTES_MAX);
+            .clamp(-LAG_BYTES_MAX, LAG_BYTES_MAX);
         self.behind_bytes.store(behind, Relaxed);
         behind
     }

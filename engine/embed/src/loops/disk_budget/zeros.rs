@@ -20,7 +20,7 @@ use std::path::Path;
 const PERIOD_MS: u64 = 250;
 
 /// A log that spends at most 1/4 of its time writing is always zero-filled.
-const QUIET_PART: u64 = 4;
+const QUIET_LOAD_DIVISOR: u64 = 4;
 
 /// Number of zero-filled bytes after which the cost estimate is updated.
 const SAMPLE_BYTES: u64 = 8 << 20;
@@ -89,10 +89,10 @@ impl ZerosChoice {
         self.load.groups += 1;
         self.load.bytes += group.bytes;
         self.load.time_ns += group.time_ns.unsigned_abs();
-        self.sample.delay_ns += group.zeros_delay_ns;
+        self.sample.delay_ns += group.zero_fill_delay_ns;
     }
 
-    pub(crate) fn on_zeros(&mut self, bytes: u64) {
+    pub(crate) fn on_zero_fill(&mut self, bytes: u64) {
         self.sample.bytes += bytes;
     }
 
@@ -101,7 +101,7 @@ impl ZerosChoice {
     }
 
     /// Returns when [`Self::decide`] should next be called.
-    pub(crate) fn due(&self) -> Instant {
+    pub(crate) fn next_decision_at(&self) -> Instant {
         self.since.plus_ms(PERIOD_MS)
     }
 
@@ -111,7 +111,7 @@ impl ZerosChoice {
     pub(crate) fn decide(&mut self, now: Instant, saving_ns: Option<u64>) {
         let load = std::mem::take(&mut self.load);
         let period_ns = now.0 - std::mem::replace(&mut self.since, now).0;
-        let is_busy = load.time_ns > period_ns / QUIET_PART;
+        let is_busy = load.time_ns > period_ns / QUIET_LOAD_DIVISOR;
         let Some(saving_ns) = saving_ns.filter(|_| is_busy) else {
             (self.sample, self.skips) = (Sample::default(), false);
             return;
@@ -136,14 +136,14 @@ mod tests {
     fn skips(choice: &mut ZerosChoice, groups: usize, bytes: u64, ns_per_byte: u64) -> bool {
         for _ in 0..groups {
             let zeros = if choice.skips() { 0 } else { bytes };
-            choice.on_zeros(zeros);
+            choice.on_zero_fill(zeros);
             choice.on_group(TimedGroup {
                 bytes,
                 time_ns: 2_000_000,
-                zeros_delay_ns: (zeros * ns_per_byte).cast_signed(),
+                zero_fill_delay_ns: (zeros * ns_per_byte).cast_signed(),
             });
         }
-        choice.decide(choice.due(), Some(1_500_000));
+        choice.decide(choice.next_decision_at(), Some(1_500_000));
         choice.skips()
     }
 

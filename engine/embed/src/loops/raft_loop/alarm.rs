@@ -16,7 +16,7 @@ use std::{fs, io};
 const ALARM_FILE: &str = "state-alarm";
 /// The file that preserves the first divergent snapshot, because the leader's snapshot may
 /// overwrite a correct state.
-const DISPUTED_FILE: &str = "state-disputed.backup";
+const DIVERGENT_SNAPSHOT_FILE: &str = "state-disputed.backup";
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
 
 enum Task {
@@ -60,7 +60,7 @@ impl Alarm {
 
     /// Synchronizes the alarm files with the agent's latest report. Must be called before the agent
     /// runs in each iteration.
-    pub(super) fn follow(&mut self, agent: &mut Agent, replica: &Replica) {
+    pub(super) fn sync_alarm_files(&mut self, agent: &mut Agent, replica: &Replica) {
         let Some(offset) = replica.machine_report().and_then(|one| one.differs_at) else {
             if std::mem::take(&mut self.is_raised) {
                 self.send(Task::End);
@@ -98,7 +98,7 @@ impl Alarm {
 }
 
 fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
-    let (path, disputed) = (dir.join(ALARM_FILE), dir.join(DISPUTED_FILE));
+    let (path, disputed) = (dir.join(ALARM_FILE), dir.join(DIVERGENT_SNAPSHOT_FILE));
     let (mut unwritten, mut is_written) = (None, false);
     loop {
         match tasks.recv_timeout(WATCH_INTERVAL) {
@@ -108,7 +108,9 @@ fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
                 report(ALARM_FILE, fs::remove_file(&path));
             }
             Ok(Task::Keep(_)) if disputed.exists() => {}
-            Ok(Task::Keep(snapshot)) => report(DISPUTED_FILE, fs::hard_link(snapshot, &disputed)),
+            Ok(Task::Keep(snapshot)) => {
+                report(DIVERGENT_SNAPSHOT_FILE, fs::hard_link(snapshot, &disputed))
+            }
             Err(RecvTimeoutError::Timeout) => {}
             Err(RecvTimeoutError::Disconnected) => return,
         }

@@ -26,7 +26,7 @@ impl ClusterRefusals {
     ///
     /// A stray node counts only once, even if it also responds under a bootstrap server id. An
     /// observer that knows no voters counts its bootstrap servers instead.
-    pub(super) fn on_answer(
+    pub(super) fn on_response(
         &mut self,
         from: NodeId,
         response: &Response,
@@ -84,17 +84,17 @@ mod tests {
         let mut stray = ClusterRefusals::default();
         // The same voter again, which is a bootstrap server as well.
         for id in [2, 2, -2] {
-            assert_eq!(stray.on_answer(id, &refusal, &voters()), None);
+            assert_eq!(stray.on_response(id, &refusal, &voters()), None);
         }
-        let refusing = stray.on_answer(3, &refusal, &voters());
+        let refusing = stray.on_response(3, &refusal, &voters());
         assert_eq!(refusing, Some(BTreeSet::from([2, 3])));
         let mut rightful = ClusterRefusals::default();
         let taken = answer(ErrorCode::NONE);
         for (id, response) in [(2, &taken), (3, &refusal), (2, &refusal)] {
-            assert_eq!(rightful.on_answer(id, response, &voters()), None);
+            assert_eq!(rightful.on_response(id, response, &voters()), None);
         }
         let mut observer = ClusterRefusals::default();
-        let refusing = observer.on_answer(-2, &refusal, &VoterSet::default());
+        let refusing = observer.on_response(-2, &refusal, &VoterSet::default());
         assert_eq!(refusing, Some(BTreeSet::from([-2])));
     }
 }

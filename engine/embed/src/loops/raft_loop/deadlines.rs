@@ -36,10 +36,12 @@ impl RaftLoop {
                 .map_err(LoopError::Ring)?;
             now = self.clock.read();
             self.observer.on_returned(worked, now.instant);
-            self.has_news =
+            self.must_run_member =
                 !are_only_writes(&self.completions) || self.ring.counters().wakes != wakes;
             self.take_completions(now);
-            if self.has_news || self.has_more_work() || deadline.is_some_and(|at| at <= now.instant)
+            if self.must_run_member
+                || self.has_more_work()
+                || deadline.is_some_and(|at| at <= now.instant)
             {
                 return Ok(now);
             }

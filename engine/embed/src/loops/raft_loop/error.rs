@@ -32,7 +32,7 @@ pub enum LoopError {
         "this node belongs to cluster {cluster_id:?}, but {} belong to another cluster. Correct \
          log.dirs (its meta.properties has the cluster id), controller.quorum.voters or \
          controller.quorum.bootstrap.servers",
-        named(voters)
+        describe_nodes(voters)
     )]
     WrongCluster {
         /// `cluster.id` of this node.
@@ -63,7 +63,7 @@ fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
 }
 
 /// Describes the rejecting nodes for an error message. Negative ids denote bootstrap servers.
-fn named(voters: &BTreeSet<NodeId>) -> String {
+fn describe_nodes(voters: &BTreeSet<NodeId>) -> String {
     match voters.iter().any(|id| *id < 0) {
         true => "its bootstrap servers".to_owned(),
         false => format!("voters {voters:?}"),

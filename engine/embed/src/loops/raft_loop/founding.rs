@@ -10,14 +10,14 @@ use quorate_replica::member::Stage;
 use std::collections::BTreeSet;
 
 /// Interval between bootstrap checks, and the delay before the first one.
-const LOOK_EVERY_MS: u64 = 500;
+const CHECK_INTERVAL_MS: u64 = 500;
 
 /// Interval at which an unchanged waiting message is logged again.
-const REPEAT_MS: u64 = 60_000;
+const LOG_REPEAT_MS: u64 = 60_000;
 
 /// Maximum age of a peer rejection that is still considered. An older one may predate the peer's
 /// restart.
-const REFUSAL_MS: u64 = 5_000;
+const REFUSAL_AGE_MAX_MS: u64 = 5_000;
 
 const OTHER_LIST: &str = "its list of first voters differs from this node's, so no quorum begins. \
                           Give all nodes the same ids and addresses, and restart the wrong ones";
@@ -26,9 +26,9 @@ const NOT_FOUNDING: &str = "it does not wait to begin a quorum with all voters. 
                             has heard of a quorum, or runs without quorum.founding=all";
 
 /// The bootstrap diagnostics already logged, kept to avoid repeats.
-pub(super) struct Reports {
+pub(super) struct LoggedDiagnostics {
     /// The voters of the configuration, if all of them must be present.
-    listed: Option<VoterSet>,
+    required_voters: Option<VoterSet>,
     /// Whether the node started with a tentative restore (see `start::restore`).
     is_restoring: bool,
     looked_at: Option<Instant>,
@@ -36,9 +36,9 @@ pub(super) struct Reports {
     role: Option<String>,
     difference: Option<String>,
     /// The nodes that were reported as problems.
-    refused: Vec<NodeId>,
+    refused_nodes: Vec<NodeId>,
     /// The nodes that bootstrap was waiting for at the previous check.
-    awaited: Vec<(NodeId, Awaited)>,
+    awaited_nodes: Vec<(NodeId, Awaited)>,
 }
 
 impl RaftLoop {
@@ -50,21 +50,21 @@ impl RaftLoop {
         is_restoring: bool,
     ) -> Self {
         let is_restored = self.member.replica.raft().history().origin != 0;
-        self.founding = (listed.is_some() || is_restored).then(|| Reports {
-            listed,
+        self.bootstrap_diagnostics = (listed.is_some() || is_restored).then(|| LoggedDiagnostics {
+            required_voters: listed,
             is_restoring,
             looked_at: None,
             wait: None,
             role: None,
             difference: None,
-            refused: Vec::new(),
-            awaited: Vec::new(),
+            refused_nodes: Vec::new(),
+            awaited_nodes: Vec::new(),
         });
         self
     }
 
-    pub(super) fn report_founding(&mut self, time: Now) {
-        let (Some(reports), now) = (&mut self.founding, time.instant) else {
+    pub(super) fn report_bootstrap(&mut self, time: Now) {
+        let (Some(reports), now) = (&mut self.bootstrap_diagnostics, time.instant) else {
             return;
         };
         if let Some(lockout) = &self.lockout
@@ -73,20 +73,20 @@ impl RaftLoop {
         {
             lockout.guard.set_tentative_users(false);
         }
-        if now.ms_since(*reports.looked_at.get_or_insert(now)) < LOOK_EVERY_MS {
+        if now.ms_since(*reports.looked_at.get_or_insert(now)) < CHECK_INTERVAL_MS {
             return;
         }
         reports.looked_at = Some(now);
         let (raft, problems) = (self.member.replica.raft(), &self.processes.problems);
         if reports.is_restoring && self.member.stage() == Stage::Running {
-            let voters = voters_against_restore(raft);
+            let voters = voters_of_established_quorum(raft);
             if !voters.is_empty() {
                 let cluster_id = self.raft_service.cluster_id().to_owned();
                 return self.fail(time, LoopError::WrongCluster { cluster_id, voters });
             }
         }
         let awaited = raft.awaited_voters(now);
-        let before = std::mem::replace(&mut reports.awaited, awaited.clone());
+        let before = std::mem::replace(&mut reports.awaited_nodes, awaited.clone());
         let causes = awaited.iter().filter_map(|(id, why)| match why {
             // The peer's voter ids differ, which is already reported with both lists.
             _ if is_refused(raft, now, *id) => None,
@@ -97,7 +97,7 @@ impl RaftLoop {
             Awaited::NotFounding => Some((*id, NOT_FOUNDING)),
         });
         let causes: Vec<_> = causes.collect();
-        for id in reports.refused.drain(..) {
+        for id in reports.refused_nodes.drain(..) {
             if causes.iter().all(|(other, _)| *other != id) {
                 problems.resolve(ProblemKind::Refused, id);
             }
@@ -106,22 +106,22 @@ impl RaftLoop {
             let address = raft.address_of(id).map(ToString::to_string);
             let address = address.unwrap_or_else(|| "an unlisted address".to_owned());
             problems.report(now, Problem::new(ProblemKind::Refused, id, address, text));
-            reports.refused.push(id);
+            reports.refused_nodes.push(id);
         }
         reports.log_wait(now, self.member.replica.bootstrap_wait(now));
-        if let Some(listed) = &reports.listed
-            && is_current(raft)
+        if let Some(listed) = &reports.required_voters
+            && is_voter_set_settled(raft)
         {
-            warn_if_changed(&mut reports.role, role(raft));
+            warn_if_changed(&mut reports.role, promotion_advice(raft));
             warn_if_changed(&mut reports.difference, difference(raft, listed));
         }
     }
 }
 
-impl Reports {
+impl LoggedDiagnostics {
     fn log_wait(&mut self, now: Instant, text: Option<String>) {
         let is_known = |(known, at): &(String, Instant)| {
-            Some(known) == text.as_ref() && now.ms_since(*at) < REPEAT_MS
+            Some(known) == text.as_ref() && now.ms_since(*at) < LOG_REPEAT_MS
         };
         if !self.wait.as_ref().is_some_and(is_known) {
             self.wait = text.map(|text| (text, now));
@@ -134,7 +134,7 @@ impl Reports {
 
 /// Returns the listed voters that belong to an established quorum, while this node's own quorum has
 /// not begun.
-fn voters_against_restore(raft: &Raft) -> BTreeSet<NodeId> {
+fn voters_of_established_quorum(raft: &Raft) -> BTreeSet<NodeId> {
     if raft.has_voters_in_log() || raft.history().id != 0 {
         return BTreeSet::new();
     }
@@ -154,12 +154,13 @@ fn warn_if_changed(known: &mut Option<String>, text: Option<String>) {
 }
 
 fn is_refused(raft: &Raft, now: Instant, id: NodeId) -> bool {
-    (raft.refused_peers()).any(|one| one.replica.id == id && now.ms_since(one.at) < REFUSAL_MS)
+    (raft.refused_peers())
+        .any(|one| one.replica.id == id && now.ms_since(one.at) < REFUSAL_AGE_MAX_MS)
 }
 
 /// Returns whether the log has a voter set, no reassignment is running and this node is not known
 /// to lag.
-fn is_current(raft: &Raft) -> bool {
+fn is_voter_set_settled(raft: &Raft) -> bool {
     let lags = (raft.following()).is_some_and(|own| !own.has_committed(raft.log_end_offset()));
     !lags && (raft.voters_record()).is_some_and(|record| record.reassignment.is_none())
 }
@@ -170,7 +171,7 @@ fn list<'a>(voters: impl IntoIterator<Item = &'a Voter>) -> String {
 }
 
 /// Returns advice on how to promote this node, if it is an observer.
-fn role(raft: &Raft) -> Option<String> {
+fn promotion_advice(raft: &Raft) -> Option<String> {
     let id = raft.node_id();
     raft.voters().get(id).is_none().then(|| {
         format!("this node observes. To make it a voter, run: quorate quorum add-voter --id {id}")

@@ -36,8 +36,11 @@ impl RaftLoop {
         if let Log::Split { commands, .. } = &self.log {
             raft.log_commands.set_size(commands.waiting());
         }
-        if !self.lanes.is_empty() {
-            let waiting = self.lanes.iter().map(|lane| lane.requests.waiting());
+        if !self.client_mailboxes.is_empty() {
+            let waiting = self
+                .client_mailboxes
+                .iter()
+                .map(|lane| lane.requests.waiting());
             raft.client_requests.set_size(waiting.sum());
         }
         let is_stopping = self.member.stage() != Stage::Running;

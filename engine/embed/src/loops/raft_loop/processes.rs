@@ -68,7 +68,7 @@ impl RaftLoop {
     /// other leader accepts this process before the marker is durable.
     #[cold]
     pub(super) fn stop_as_clone(&mut self, now: Now, evidence: &str) {
-        if self.refusal.is_none() {
+        if self.stop_reason.is_none() {
             let refusal = clone_marker::write(self.member.replica.log_dir(), evidence);
             self.member.replica.needs_full_turn();
             self.refuse_to_run(now, &refusal);
@@ -81,7 +81,7 @@ impl RaftLoop {
         let raft = self.member.replica.raft();
         let is_alone = matches!(raft.voters().voters(), [only] if only.key.id == raft.node_id());
         let has_rival = rival.is_some_and(|id| {
-            id != raft.node_id() && self.raft_service.has_caller(id, raft.history().id)
+            id != raft.node_id() && self.raft_service.is_peer_connected(id, raft.history().id)
         });
         if self.was_leader && is_alone && has_rival && raft.has_voters_in_log() {
             self.stop_as_clone(

@@ -80,7 +80,7 @@ impl RaftLoop {
     ) -> Now {
         let mut left = ITERATION_BYTES;
         while left > 0
-            && !self.is_held_back()
+            && !self.is_backpressured()
             && let Some(clients) = &mut self.clients
             && clients.has_ready()
             && let Some((origin, request)) = clients.read_request(places)
@@ -93,16 +93,16 @@ impl RaftLoop {
             }
             // Respond now, so that unread responses apply backpressure to the connection's next
             // request.
-            self.carry_out(now, taken);
+            self.execute_work(now, taken);
         }
         // Rotate the starting lane, so that a busy client loop cannot starve the others.
-        self.lanes_served = self.lanes_served.wrapping_add(1);
-        let lanes = self.lanes.len();
-        let first = self.lanes_served;
+        self.next_client_loop = self.next_client_loop.wrapping_add(1);
+        let lanes = self.client_mailboxes.len();
+        let first = self.next_client_loop;
         for index in (0..lanes).map(|number| first.wrapping_add(number) % lanes) {
-            let requests = Arc::clone(&self.lanes[index].requests);
+            let requests = Arc::clone(&self.client_mailboxes[index].requests);
             while left > 0
-                && !self.is_held_back()
+                && !self.is_backpressured()
                 && let Some(mut batch) = requests.receive()
             {
                 now = self.clock.read();
@@ -121,7 +121,7 @@ impl RaftLoop {
     }
 
     /// Discards the pending requests of closed connections.
-    pub(super) fn forget_gone(&mut self, now: Now) {
+    pub(super) fn drop_closed_requests(&mut self, now: Now) {
         let Member {
             replica, service, ..
         } = &mut self.member;
@@ -149,7 +149,10 @@ impl RaftLoop {
             if matches!(request, ApiRequest::Propose(_)) {
                 self.member.on_forwarded_proposal();
             }
-            let (replica, has_room) = (&mut self.member.replica, self.unread.room().plenty > 0);
+            let (replica, has_room) = (
+                &mut self.member.replica,
+                self.response_budget.room().plenty > 0,
+            );
             return state
                 .agent
                 .on_request(now, replica, (lane, origin), request.take(), has_room);

@@ -18,7 +18,7 @@ const CALLS_PER_ITERATION: usize = 2048;
 const DRAIN_MS: u64 = 3_000;
 const DRAIN_WITHOUT_LEADER_MS: u64 = 1_000;
 /// Polling interval while draining open calls, whose completion does not wake the loop.
-const DRAIN_LOOK_MS: u64 = 2;
+const DRAIN_POLL_MS: u64 = 2;
 
 /// The raft loop's side of an embedded state machine: the agent that handles calls, and its queues.
 pub(crate) struct State {
@@ -55,7 +55,7 @@ impl State {
         self.agent.stop_by(since.plus_ms(DRAIN_MS));
         let has_calls = self.agent.has_open_calls() || !self.end.link.calls.is_empty();
         let waits = has_calls && now.ms_since(since) < limit_ms;
-        self.draining = waits.then(|| (since, now.plus_ms(DRAIN_LOOK_MS)));
+        self.draining = waits.then(|| (since, now.plus_ms(DRAIN_POLL_MS)));
         !waits
     }
 }
@@ -64,14 +64,14 @@ impl RaftLoop {
     /// Feeds application calls and apply results to the state machine's agent, and executes its
     /// output.
     #[inline(never)]
-    pub(super) fn serve_state(&mut self, now: Now) {
+    pub(super) fn drive_state_machine(&mut self, now: Now) {
         let Some(mut state) = self.state.take() else {
             return;
         };
         let State {
             agent, end, alarm, ..
         } = &mut *state;
-        alarm.follow(agent, &self.member.replica);
+        alarm.sync_alarm_files(agent, &self.member.replica);
         if thread_group::is_stopping() {
             // Another thread has panicked. It may be the one that would close the log.
             self.member.fail(now);
@@ -80,7 +80,7 @@ impl RaftLoop {
             self.member.stage() != Stage::Running,
             &mut self.member.replica,
         );
-        while let Some(report) = end.link.reports.pop() {
+        while let Some(report) = end.link.apply_results.pop() {
             agent.on_report(now, replica, report);
         }
         for call in std::iter::from_fn(|| end.link.calls.pop()).take(CALLS_PER_ITERATION) {
@@ -89,7 +89,7 @@ impl RaftLoop {
         if !end.link.calls.is_empty() {
             end.link.wake_loop();
         }
-        while let Some(observer) = end.link.invitations.pop() {
+        while let Some(observer) = end.link.observers_to_invite.pop() {
             replica.invite(now, observer);
         }
         agent.turn(now, replica, is_leaving);
@@ -117,10 +117,10 @@ impl RaftLoop {
             .out
             .answers
             .drain(..)
-            .for_each(|mut answer| self.hand_out(&mut answer));
+            .for_each(|mut answer| self.send_response(&mut answer));
         if let Some(reason) = agent.closed() {
             self.refuse_to_run(now, reason);
-        } else if let Some(begun) = end.begun.take_if(|_| agent.has_begun()) {
+        } else if let Some(begun) = end.startup_promise.take_if(|_| agent.has_begun()) {
             begun.finish(Ok(()));
         }
         if self.member.stage() != Stage::Running {
@@ -157,9 +157,9 @@ impl RaftLoop {
     /// Stops the node gracefully for `reason`. The log is intact, so leadership is transferred and
     /// the log is closed normally.
     pub(super) fn refuse_to_run(&mut self, now: Now, reason: &str) {
-        if self.refusal.is_none() {
+        if self.stop_reason.is_none() {
             tracing::error!("the node stops: {reason}");
-            self.refusal = Some(reason.to_owned());
+            self.stop_reason = Some(reason.to_owned());
             self.member.stop(now);
         }
     }

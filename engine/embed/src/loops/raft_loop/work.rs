@@ -26,11 +26,11 @@ const SECOND_LEADER: &str = "a second leader in one epoch";
 impl RaftLoop {
     /// Executes all of the member's pending output and sends responses to the client loops.
     #[inline]
-    pub(super) fn carry_out(&mut self, now: Now, taken: &mut WorkBuffers) {
+    pub(super) fn execute_work(&mut self, now: Now, taken: &mut WorkBuffers) {
         while self.member.has_work() {
             self.carry_out_some(now, taken);
         }
-        for (lane, responses) in self.lanes.iter().zip(&mut self.lane_responses) {
+        for (lane, responses) in self.client_mailboxes.iter().zip(&mut self.lane_responses) {
             if !responses.is_empty() {
                 lane.answers.send_from(responses);
             }
@@ -50,8 +50,8 @@ impl RaftLoop {
         } else if self.member.swap_responses(&mut taken.responses) {
             let mut rest = &mut taken.responses[..];
             while !rest.is_empty() {
-                let done = self.hand_out_shared(rest).unwrap_or_else(|| {
-                    self.hand_out(&mut rest[0]);
+                let done = self.send_shared_responses(rest).unwrap_or_else(|| {
+                    self.send_response(&mut rest[0]);
                     1
                 });
                 rest = &mut rest[done..];
@@ -78,8 +78,10 @@ impl RaftLoop {
                     .send(at, &mut self.controllers, *token, response, records);
                 self.member.replica.recycle(mem::take(records));
             }
-            Work::Answer(answer) => self.hand_out(answer),
-            Work::Log(command) => self.pass_on(mem::replace(command, LogCommand::Close(None))),
+            Work::Answer(answer) => self.send_response(answer),
+            Work::Log(command) => {
+                self.queue_log_command(mem::replace(command, LogCommand::Close(None)))
+            }
             Work::Committed(end) => self.observer.on_committed(at, *end),
             rare => self.carry_out_rare(now, mem::replace(rare, Work::Committed(Offset(0)))),
         }
@@ -135,7 +137,7 @@ impl RaftLoop {
         }
     }
 
-    fn pass_on(&mut self, command: LogCommand) {
+    fn queue_log_command(&mut self, command: LogCommand) {
         match &command {
             LogCommand::Append(batch) => {
                 let role = self.member.replica.raft().role();
@@ -168,7 +170,7 @@ impl RaftLoop {
 
     /// Encodes a leading run of identical Fetch responses once for all their consumers. Returns the
     /// run's length, or `None` if nothing can be shared.
-    fn hand_out_shared(&mut self, answers: &mut [Answer]) -> Option<usize> {
+    fn send_shared_responses(&mut self, answers: &mut [Answer]) -> Option<usize> {
         fn fetch(answer: &Answer) -> Option<&FetchResponse> {
             match (answer.lane, answer.response()?) {
                 (Lane::Clients, ApiResponse::Fetch(fetch)) => Some(fetch),
@@ -190,7 +192,7 @@ impl RaftLoop {
     }
 
     /// Gives a response to the connection it belongs to.
-    pub(super) fn hand_out(&mut self, answer: &mut Answer) {
+    pub(super) fn send_response(&mut self, answer: &mut Answer) {
         if let Reply::Response(ApiResponse::DescribeQuorum(response)) = &mut answer.reply {
             self.explain_latency(response);
         }
@@ -209,7 +211,7 @@ impl RaftLoop {
             }
             Lane::Loop(index) => {
                 if let Some(response) = answer.response() {
-                    self.unread.charge(response);
+                    self.response_budget.charge(response);
                 }
                 self.lane_responses[index].push(Answer {
                     reply: mem::replace(&mut answer.reply, Reply::Silence),

@@ -32,7 +32,7 @@ struct Inputs<'a> {
     cores: Cores,
     client_loops: usize,
     /// The CPUs in `quorate.pin.cpus`, or `None` for `auto`.
-    listed: Option<&'a [usize]>,
+    configured_cpus: Option<&'a [usize]>,
     /// The listed CPUs to which a thread can be pinned.
     usable: Vec<usize>,
     /// The inherited affinity.
@@ -48,7 +48,7 @@ impl Layout {
         let inputs = Inputs {
             cores: config.cores,
             client_loops: config.client_loops,
-            listed: (!config.pins_automatically()).then_some(&config.pin_cpus),
+            configured_cpus: (!config.pins_automatically()).then_some(&config.pin_cpus),
             usable: usable_cpus(&config.pin_cpus).unwrap_or_default(),
             allowed: allowed_cpus().into_iter().flatten().collect(),
             parallelism: thread::available_parallelism().map_or(1, usize::from),
@@ -76,7 +76,7 @@ impl Inputs<'_> {
             Cores::Split => true,
             Cores::Auto => has_spare_cpus,
         };
-        let mut cores = match self.listed {
+        let mut cores = match self.configured_cpus {
             Some(listed) => listed.iter().map(|cpu| vec![*cpu]).collect(),
             None => self.pick(split, &isolated),
         };
@@ -113,7 +113,7 @@ impl Inputs<'_> {
         let added = self.usable.iter().filter(|cpu| !self.allowed.contains(cpu));
         let has_quota = self.parallelism < self.allowed.len();
         let total = self.parallelism + if has_quota { 0 } else { added.count() };
-        let candidates = if self.listed.is_some() {
+        let candidates = if self.configured_cpus.is_some() {
             &self.usable
         } else {
             &self.allowed
@@ -171,13 +171,17 @@ mod tests {
     use crate::machine::topology::tests::sysfs;
 
     /// Describes the layout on a host with eight cores, of which the last four are isolated.
-    fn layout(allowed: &[usize], listed: Option<&[usize]>, change: fn(&mut Inputs<'_>)) -> String {
+    fn layout(
+        allowed: &[usize],
+        configured_cpus: Option<&[usize]>,
+        change: fn(&mut Inputs<'_>),
+    ) -> String {
         let root = sysfs("0// 1// 2// 3// 4// 5// 6// 7//", "4-7");
         let mut inputs = Inputs {
             cores: Cores::Auto,
             client_loops: 0,
-            listed,
-            usable: listed.unwrap_or_default().to_vec(),
+            configured_cpus,
+            usable: configured_cpus.unwrap_or_default().to_vec(),
             allowed: allowed.to_vec(),
             parallelism: allowed.len(),
             sysfs: root.path(),

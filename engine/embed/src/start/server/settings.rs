@@ -50,7 +50,7 @@ impl Node {
         self.purpose == Purpose::Start || self.state.is_some()
     }
 
-    pub(super) fn founding(&self) -> Founding {
+    pub(super) fn bootstrap_rule(&self) -> Founding {
         match (self.config.founds_with_all(), self.formats_itself()) {
             (true, _) => Founding::All,
             (false, true) => Founding::Majority,

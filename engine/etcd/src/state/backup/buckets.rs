@@ -14,7 +14,7 @@ pub const MEMBERS: &str = "members";
 pub const REMOVED_MEMBERS: &str = "members_removed";
 pub const META: &str = "meta";
 /// The bbolt bucket for Quorate's own metadata, which etcd ignores but preserves.
-pub const OWN: &str = "quorate";
+pub const QUORATE_BUCKET: &str = "quorate";
 
 // The keys of `AUTH`.
 pub const AUTH_ENABLED: &[u8] = b"authEnabled";
@@ -27,7 +27,7 @@ pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 
 /// The key under which Quorate's metadata is stored in the `quorate` bucket.
-pub const FACTS: &[u8] = b"facts";
+pub const METADATA_KEY: &[u8] = b"facts";
 
 /// The suffix of a revision key that marks a deletion.
 pub const TOMBSTONE: u8 = b't';

@@ -14,7 +14,7 @@ use std::io::{self, Read, Seek};
 
 /// The exclusive upper bound for imported revisions, versions and terms, so that later additions
 /// cannot overflow.
-const NUMBER_END: i64 = 1 << 61;
+const IMPORTED_NUMBER_LIMIT: i64 = 1 << 61;
 /// The maximum size of one imported database value, chosen so that it still fits into a snapshot
 /// message.
 const VALUE_BYTES_MAX: usize = 60 << 20;
@@ -45,20 +45,22 @@ fn decode<M: Message + Default>(what: &str, value: &[u8]) -> Result<M, String> {
 
 fn number(value: &[u8]) -> Result<u64, String> {
     let number = value.try_into().map(u64::from_be_bytes);
-    (number.ok().filter(|number| *number < NUMBER_END as u64))
-        .ok_or_else(|| "a counter is out of range".to_owned())
+    (number
+        .ok()
+        .filter(|number| *number < IMPORTED_NUMBER_LIMIT as u64))
+    .ok_or_else(|| "a counter is out of range".to_owned())
 }
 
 fn revision(key: &[u8]) -> Result<(i64, bool), String> {
-    (revision_of(key).filter(|(revision, _)| (0..NUMBER_END).contains(revision)))
+    (revision_of(key).filter(|(revision, _)| (0..IMPORTED_NUMBER_LIMIT).contains(revision)))
         .ok_or_else(|| "a revision is malformed or out of range".to_owned())
 }
 
 impl<R: Read + Seek> Database<R> {
     pub fn open(file: R) -> io::Result<Self> {
-        use buckets::{AUTH, KEY, LEASE, META, OWN, ROLES, USERS};
+        use buckets::{AUTH, KEY, LEASE, META, QUORATE_BUCKET, ROLES, USERS};
         let mut reader = Reader::open(file)?;
-        let names = [AUTH, ROLES, USERS, KEY, LEASE, META, OWN];
+        let names = [AUTH, ROLES, USERS, KEY, LEASE, META, QUORATE_BUCKET];
         let buckets = reader.buckets(&names, &[KEY, META])?;
         Ok(Self { reader, buckets })
     }
@@ -97,7 +99,7 @@ impl<R: Read + Seek> Database<R> {
 
     /// Reads Quorate's own metadata from the database. If etcd has used the database since, that
     /// metadata is outdated and defaults are returned instead.
-    fn facts(&mut self, meta: &Meta) -> io::Result<Facts> {
+    fn read_metadata(&mut self, meta: &Meta) -> io::Result<Facts> {
         let mut facts = Facts {
             cluster_id: 0,
             earlier_terms: meta.term,
@@ -105,14 +107,14 @@ impl<R: Read + Seek> Database<R> {
             history_from: meta.compacted.max(0),
         };
         if meta.consistent_index.is_none() {
-            self.each(buckets::OWN, |key, value| {
-                if key == buckets::FACTS {
+            self.each(buckets::QUORATE_BUCKET, |key, value| {
+                if key == buckets::METADATA_KEY {
                     facts = decode("the cluster metadata record", value)?;
                 }
                 let is_sound = (meta.compacted.max(0)..=meta.compacted + 1)
                     .contains(&facts.history_from)
-                    && facts.earlier_terms < NUMBER_END as u64
-                    && (0..NUMBER_END / 2).contains(&facts.bump.unwrap_or(0));
+                    && facts.earlier_terms < IMPORTED_NUMBER_LIMIT as u64
+                    && (0..IMPORTED_NUMBER_LIMIT / 2).contains(&facts.bump.unwrap_or(0));
                 (is_sound.then_some(()))
                     .ok_or_else(|| "the cluster metadata record has a wrong number".to_owned())
             })?;
@@ -122,7 +124,7 @@ impl<R: Read + Seek> Database<R> {
 
     pub fn store(mut self) -> io::Result<Store> {
         let meta = self.meta()?;
-        let mut facts = self.facts(&meta)?;
+        let mut facts = self.read_metadata(&meta)?;
         let (mut keys, bumped_by) = self.keys(meta.compacted, facts.history_from)?;
         let is_bumped = meta.consistent_index.is_some() && keys.compacted == keys.revision;
         if is_bumped && GUESSED_BUMPS.contains(&bumped_by) {
@@ -170,7 +172,7 @@ impl<R: Read + Seek> Database<R> {
                 return Ok(());
             }
             let kv: KeyValue = decode("a version of a key", value)?;
-            let fields = checked(&kv, revision, is_delete)?;
+            let fields = validate_version(&kv, revision, is_delete)?;
             if revision >= history_from {
                 adopt(&mut keys, &mut early);
                 keys.write(&kv.key, |_, number| Entry::new(fields, number));
@@ -219,11 +221,11 @@ impl<R: Read + Seek> Database<R> {
 }
 
 /// Validates a key version stored under `revision`, and returns its fields.
-fn checked(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, String> {
+fn validate_version(kv: &KeyValue, revision: i64, is_delete: bool) -> Result<Fields<'_>, String> {
     let is_sound = is_delete
         || kv.mod_revision == revision
             && (1..=revision).contains(&kv.create_revision)
-            && (1..NUMBER_END).contains(&kv.version);
+            && (1..IMPORTED_NUMBER_LIMIT).contains(&kv.version);
     match is_delete {
         _ if !is_sound || revision == 0 => Err(format!(
             "a key version at revision {revision} has a wrong number"

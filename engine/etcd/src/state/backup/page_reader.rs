@@ -4,7 +4,7 @@
 
 use super::pages::{
     BRANCH, BUCKET, BUCKET_HEAD_BYTES, ELEMENT_BYTES, LEAF, META_BYTES, Meta, NODE_HEAD_BYTES,
-    number,
+    read_integer,
 };
 use std::fmt::Display;
 use std::io::{self, Read, Seek, SeekFrom};
@@ -27,7 +27,7 @@ pub struct Element<'a> {
 
 /// A callback invoked for each leaf element. If it returns an error, the reader adds the file
 /// offset to the message.
-type Visit<'a> = dyn FnMut(Element<'_>) -> Result<(), String> + 'a;
+type LeafVisitor<'a> = dyn FnMut(Element<'_>) -> Result<(), String> + 'a;
 
 /// A bbolt bucket descriptor, as stored in the root tree.
 pub struct Bucket {
@@ -44,7 +44,7 @@ pub struct Reader<R> {
 
 /// The state of a traversal of one bbolt tree.
 struct Walk<'a, 'b> {
-    visit: &'a mut Visit<'b>,
+    visit: &'a mut LeafVisitor<'b>,
     last_key: Vec<u8>,
 }
 
@@ -97,7 +97,7 @@ impl<R: Read + Seek> Reader<R> {
         })
     }
 
-    fn damaged(&self, at: u64, what: impl Display) -> io::Error {
+    fn corruption_error(&self, at: u64, what: impl Display) -> io::Error {
         io::Error::other(format!(
             "it is damaged in page {}, at byte {at}: {what}. Use another backup",
             at / self.meta.page_bytes
@@ -123,7 +123,7 @@ impl<R: Read + Seek> Reader<R> {
         };
         self.node(self.meta.root, 0, 0, &mut Walk::new(&mut visit))?;
         match (needed.iter()).find(|name| all.iter().all(|(other, _)| other != *name)) {
-            Some(name) => Err(self.damaged(
+            Some(name) => Err(self.corruption_error(
                 self.meta.root * self.meta.page_bytes,
                 format_args!("etcd's bucket `{name}` is missing"),
             )),
@@ -132,17 +132,17 @@ impl<R: Read + Seek> Reader<R> {
     }
 
     /// Calls `visit` for each element of `bucket`, in key order.
-    pub fn each(&mut self, bucket: &Bucket, visit: &mut Visit<'_>) -> io::Result<()> {
+    pub fn each(&mut self, bucket: &Bucket, visit: &mut LeafVisitor<'_>) -> io::Result<()> {
         let mut visit = |element: Element<'_>| match element.is_bucket {
             true => Err("a bucket holds another bucket".to_owned()),
             false => visit(element),
         };
         let walk = &mut Walk::new(&mut visit);
-        match number::<8>(&bucket.value, 0) {
+        match read_integer::<8>(&bucket.value, 0) {
             0 => {
                 let leaf = &bucket.value[BUCKET_HEAD_BYTES..];
-                if leaf.len() < NODE_HEAD_BYTES || number::<2>(leaf, 8) != u64::from(LEAF) {
-                    return Err(self.damaged(bucket.at, "an inline bucket has no leaf"));
+                if leaf.len() < NODE_HEAD_BYTES || read_integer::<2>(leaf, 8) != u64::from(LEAF) {
+                    return Err(self.corruption_error(bucket.at, "an inline bucket has no leaf"));
                 }
                 self.elements(leaf, bucket.at + BUCKET_HEAD_BYTES as u64, 0, walk)
             }
@@ -164,23 +164,25 @@ impl<R: Read + Seek> Reader<R> {
         } = self.meta;
         if !(2..pages).contains(&page) {
             let what = format!("it points at page {page}, which is not among the pages of nodes");
-            return Err(self.damaged(from, what));
+            return Err(self.corruption_error(from, what));
         } else if depth > DEPTH_MAX {
-            return Err(self.damaged(from, "the tree is too deep"));
+            return Err(self.corruption_error(from, "the tree is too deep"));
         }
         let (at, mut bytes) = (page * page_bytes, vec![0; page_bytes as usize]);
         self.file.seek(SeekFrom::Start(at))?;
         self.file.read_exact(&mut bytes)?;
-        let count = 1 + number::<4>(&bytes, 12);
-        if number::<8>(&bytes, 0) != page {
-            return Err(self.damaged(at, "the page header has the wrong page number"));
+        let count = 1 + read_integer::<4>(&bytes, 12);
+        if read_integer::<8>(&bytes, 0) != page {
+            return Err(self.corruption_error(at, "the page header has the wrong page number"));
         } else if count > pages - page || count * page_bytes > NODE_BYTES_MAX {
-            return Err(self.damaged(at, format_args!("a node of {count} pages is too long")));
+            return Err(
+                self.corruption_error(at, format_args!("a node of {count} pages is too long"))
+            );
         }
         for page in page..page + count {
             let (word, bit) = (&mut self.visited[(page / 64) as usize], 1 << (page % 64));
             if std::mem::replace(word, *word | bit) & bit != 0 {
-                return Err(self.damaged(from, format_args!("page {page} is used twice")));
+                return Err(self.corruption_error(from, format_args!("page {page} is used twice")));
             }
         }
         bytes.resize((count * page_bytes) as usize, 0);
@@ -195,16 +197,23 @@ impl<R: Read + Seek> Reader<R> {
         depth: usize,
         walk: &mut Walk<'_, '_>,
     ) -> io::Result<()> {
-        let (kind, count) = (number::<2>(node, 8) as u16, number::<2>(node, 10) as usize);
+        let (kind, count) = (
+            read_integer::<2>(node, 8) as u16,
+            read_integer::<2>(node, 10) as usize,
+        );
         let heads_end = NODE_HEAD_BYTES + count * ELEMENT_BYTES;
         if kind != LEAF && (kind != BRANCH || count == 0) {
-            return Err(self.damaged(at, "the node is neither a leaf nor a branch with children"));
+            return Err(
+                self.corruption_error(at, "the node is neither a leaf nor a branch with children")
+            );
         } else if heads_end > node.len() {
-            return Err(self.damaged(at, format_args!("{count} elements do not fit the node")));
+            return Err(
+                self.corruption_error(at, format_args!("{count} elements do not fit the node"))
+            );
         }
         let mut used = heads_end as u64;
         for head in (NODE_HEAD_BYTES..heads_end).step_by(ELEMENT_BYTES) {
-            let [a, b, c, d] = [0, 4, 8, 12].map(|field| number::<4>(node, head + field));
+            let [a, b, c, d] = [0, 4, 8, 12].map(|field| read_integer::<4>(node, head + field));
             let (flags, position, key_bytes, value_bytes) = match kind {
                 LEAF => (a, b, c, d),
                 _ => (0, a, b, 0),
@@ -212,10 +221,11 @@ impl<R: Read + Seek> Reader<R> {
             let (head_at, start) = (at + head as u64, head as u64 + position);
             let (middle, end) = (start + key_bytes, start + key_bytes + value_bytes);
             if start < std::mem::replace(&mut used, end) || end > node.len() as u64 {
-                return Err(self.damaged(head_at, "an element overlaps another or leaves its node"));
+                return Err(self
+                    .corruption_error(head_at, "an element overlaps another or leaves its node"));
             }
             if kind == BRANCH {
-                self.node(number::<8>(node, head + 8), head_at, depth + 1, walk)?;
+                self.node(read_integer::<8>(node, head + 8), head_at, depth + 1, walk)?;
                 continue;
             }
             let element = Element {
@@ -224,14 +234,14 @@ impl<R: Read + Seek> Reader<R> {
                 is_bucket: flags & u64::from(BUCKET) != 0,
                 value_at: at + middle,
             };
-            (walk.step(element)).map_err(|what| self.damaged(at + start, what))?;
+            (walk.step(element)).map_err(|what| self.corruption_error(at + start, what))?;
         }
         Ok(())
     }
 }
 
 impl<'a, 'b> Walk<'a, 'b> {
-    fn new(visit: &'a mut Visit<'b>) -> Self {
+    fn new(visit: &'a mut LeafVisitor<'b>) -> Self {
         let last_key = Vec::new();
         Self { visit, last_key }
     }

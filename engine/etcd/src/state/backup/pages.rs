@@ -31,7 +31,7 @@ const CHECKSUM_AT: usize = 72;
 pub const META_BYTES: usize = CHECKSUM_AT + 8;
 
 /// Reads an `N`-byte little-endian integer at offset `at`. The caller must have checked the bounds.
-pub fn number<const N: usize>(bytes: &[u8], at: usize) -> u64 {
+pub fn read_integer<const N: usize>(bytes: &[u8], at: usize) -> u64 {
     let mut whole = [0; 8];
     whole[..N].copy_from_slice(&bytes[at..at + N]);
     u64::from_le_bytes(whole)
@@ -65,18 +65,18 @@ fn checksum(page: &[u8]) -> u64 {
 
 impl Meta {
     pub fn has_magic(page: &[u8; META_BYTES]) -> bool {
-        number::<4>(page, 16) == u64::from(MAGIC)
+        read_integer::<4>(page, 16) == u64::from(MAGIC)
     }
 
     pub fn decode(page: &[u8; META_BYTES]) -> Option<Self> {
         let is_sound = Self::has_magic(page)
-            && number::<4>(page, 20) == u64::from(FORMAT)
-            && number::<8>(page, CHECKSUM_AT) == checksum(page);
+            && read_integer::<4>(page, 20) == u64::from(FORMAT)
+            && read_integer::<8>(page, CHECKSUM_AT) == checksum(page);
         is_sound.then(|| Self {
-            page_bytes: number::<4>(page, 24),
-            root: number::<8>(page, 32),
-            pages: number::<8>(page, 56),
-            transaction: number::<8>(page, 64),
+            page_bytes: read_integer::<4>(page, 24),
+            root: read_integer::<8>(page, 32),
+            pages: read_integer::<8>(page, 56),
+            transaction: read_integer::<8>(page, 64),
         })
     }
 

@@ -14,17 +14,17 @@ use prost::Message;
 use std::io::{self, Write};
 
 /// A key version that predates the retained history, paired with its mod revision.
-type Early<'a> = (i64, &'a Entry);
+type PreHistoryVersion<'a> = (i64, &'a Entry);
 
 pub struct Layout<'a> {
     store: &'a Store,
     /// The key versions that predate the retained history, sorted by revision as etcd's format
     /// requires.
-    early: Vec<Early<'a>>,
+    pre_history: Vec<PreHistoryVersion<'a>>,
     metas: [Meta; 2],
 }
 
-fn early(keys: &Keys) -> impl Iterator<Item = Early<'_>> {
+fn early(keys: &Keys) -> impl Iterator<Item = PreHistoryVersion<'_>> {
     (keys.versions().map(|entry| (entry.mod_revision(), entry)))
         .take_while(|(revision, _)| *revision < keys.history_from)
         .filter(|(_, entry)| entry.is_live())
@@ -33,7 +33,7 @@ fn early(keys: &Keys) -> impl Iterator<Item = Early<'_>> {
 /// Returns the size of the sort buffer needed to back up `store`, which dominates a backup's memory
 /// usage. Scans the keys to compute it.
 pub fn sort_bytes(store: &Store) -> usize {
-    early(&store.keys).count() * size_of::<Early<'_>>()
+    early(&store.keys).count() * size_of::<PreHistoryVersion<'_>>()
 }
 
 impl<'a> Layout<'a> {
@@ -44,7 +44,7 @@ impl<'a> Layout<'a> {
         let metas = write_nodes(store, &sorted, &mut io::sink())?;
         Ok(Self {
             store,
-            early: sorted,
+            pre_history: sorted,
             metas,
         })
     }
@@ -55,11 +55,15 @@ impl<'a> Layout<'a> {
 
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         (self.metas.iter()).try_for_each(|meta| out.write_all(&meta.encode()))?;
-        write_nodes(self.store, &self.early, out).map(drop)
+        write_nodes(self.store, &self.pre_history, out).map(drop)
     }
 }
 
-fn write_nodes(store: &Store, early: &[Early<'_>], out: &mut dyn Write) -> io::Result<[Meta; 2]> {
+fn write_nodes(
+    store: &Store,
+    early: &[PreHistoryVersion<'_>],
+    out: &mut dyn Write,
+) -> io::Result<[Meta; 2]> {
     let (mut file, keys, auth) = (Writer::new(out), &store.keys, &store.auth);
     file.bucket(buckets::ALARM, [])?;
     let switches = [
@@ -107,15 +111,15 @@ fn write_nodes(store: &Store, early: &[Early<'_>], out: &mut dyn Write) -> io::R
         history_from: keys.history_from,
     };
     file.bucket(
-        buckets::OWN,
-        [(buckets::FACTS.into(), facts.encode_to_vec())],
+        buckets::QUORATE_BUCKET,
+        [(buckets::METADATA_KEY.into(), facts.encode_to_vec())],
     )?;
     file.finish()
 }
 
 fn versions<'a>(
     keys: &'a Keys,
-    early: &'a [Early<'a>],
+    early: &'a [PreHistoryVersion<'a>],
 ) -> impl Iterator<Item = (Vec<u8>, Vec<u8>)> {
     let history = (keys.history()).changes(keys.positions_from(keys.history_from));
     let mut entries = (early.iter().map(|one| one.1)).chain(history.map(|change| &change.new));

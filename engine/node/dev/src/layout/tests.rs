@@ -23,7 +23,7 @@ fn addresses(layout: &Layout) -> Vec<(String, String)> {
 
 /// Creates a quorum without the file system check, which the tests' temporary directory might
 /// fail.
-fn made(dir: &Path, base_port: u16, count: u8) -> Layout {
+fn create_quorum(dir: &Path, base_port: u16, count: u8) -> Layout {
     make(dir, base_port, count, 0, false, &[]).unwrap();
     Layout::existing(&options(dir)).unwrap()
 }
@@ -31,7 +31,7 @@ fn made(dir: &Path, base_port: u16, count: u8) -> Layout {
 #[test]
 fn voters_have_the_documented_ports_and_one_cluster() {
     let dir = tempfile::tempdir().unwrap();
-    let layout = made(dir.path(), 9092, 3);
+    let layout = create_quorum(dir.path(), 9092, 3);
     let expected = [
         ("127.0.0.1:9092", "127.0.0.1:9192"),
         ("127.0.0.1:9093", "127.0.0.1:9193"),
@@ -51,7 +51,7 @@ fn voters_have_the_documented_ports_and_one_cluster() {
 #[test]
 fn another_number_of_voters_is_refused() {
     let dir = tempfile::tempdir().unwrap();
-    made(dir.path(), 9092, 3);
+    create_quorum(dir.path(), 9092, 3);
     let asked = |voters| {
         Layout::existing(&DevOptions {
             voters: Some(voters),
@@ -71,7 +71,7 @@ fn another_base_port_or_place_changes_all_files() {
     let dir = tempfile::tempdir().unwrap();
     let old = dir.path().join("old");
     fs::create_dir(&old).unwrap();
-    let cluster_id = made(&old, 9092, 2).cluster_id;
+    let cluster_id = create_quorum(&old, 9092, 2).cluster_id;
     let place = dir.path().join("new\\place");
     fs::rename(&old, &place).unwrap();
     let moved = DevOptions {
@@ -90,7 +90,7 @@ fn another_base_port_or_place_changes_all_files() {
 #[test]
 fn files_of_a_time_without_admin_listeners_get_one_unless_edited() {
     let dir = tempfile::tempdir().unwrap();
-    made(dir.path(), 9092, 2);
+    create_quorum(dir.path(), 9092, 2);
     let without = |id: NodeId| {
         let path = properties_path(dir.path(), id);
         let text = fs::read_to_string(&path).unwrap();
@@ -112,7 +112,7 @@ fn files_of_a_time_without_admin_listeners_get_one_unless_edited() {
 #[test]
 fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
-    made(dir.path(), 9092, 2);
+    create_quorum(dir.path(), 9092, 2);
     let path = properties_path(dir.path(), 2);
     let text = fs::read_to_string(&path).unwrap() + "quorate.cores=fused\n";
     fs::write(&path, &text).unwrap();
@@ -134,7 +134,7 @@ fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
 fn a_voter_that_lost_its_data_is_not_made_anew() {
     for lost in ["voter-1", "voter-2", "voter-2/__cluster_metadata-0"] {
         let dir = tempfile::tempdir().unwrap();
-        made(dir.path(), 9092, 3);
+        create_quorum(dir.path(), 9092, 3);
         fs::remove_dir_all(dir.path().join(lost)).unwrap();
         let fault = Layout::prepare(&options(dir.path()), false, &[]).unwrap_err();
         assert!(
@@ -152,7 +152,7 @@ fn without_a_quorum_no_single_voter_runs() {
         let fault = crate::only(&options(&dir), 1).unwrap_err();
         assert!(matches!(fault, DevError::NothingThere { .. }), "{fault}");
     }
-    made(dir.path(), 9092, 3);
+    create_quorum(dir.path(), 9092, 3);
     assert_eq!(crate::only(&options(dir.path()), 3).unwrap().node_id, 3);
     let fault = crate::only(&options(dir.path()), 4).unwrap_err();
     assert!(matches!(fault, DevError::NoSuchVoter { voters: 3, .. }));
@@ -161,7 +161,7 @@ fn without_a_quorum_no_single_voter_runs() {
 #[test]
 fn settings_stay_through_a_new_port_and_reach_an_added_voter() {
     let dir = tempfile::tempdir().unwrap();
-    let cluster_id = made(dir.path(), 9092, 2).cluster_id;
+    let cluster_id = create_quorum(dir.path(), 9092, 2).cluster_id;
     let set = |key: &str, value: &str| {
         Layout::prepare(&options(dir.path()), false, &[(key.into(), value.into())])
     };
@@ -182,7 +182,11 @@ fn settings_stay_through_a_new_port_and_reach_an_added_voter() {
     };
     let layout = Layout::existing(&elsewhere).unwrap();
     assert_eq!(layout.cluster_id, cluster_id);
-    for voter in layout.voters.iter().chain([&layout.make_next(0).unwrap()]) {
+    for voter in layout
+        .voters
+        .iter()
+        .chain([&layout.create_next_node(0).unwrap()])
+    {
         assert_eq!(voter.config.topic_name, "second");
         assert_eq!(voter.config.cores, quorate_config::Cores::Fused);
     }
@@ -191,7 +195,7 @@ fn settings_stay_through_a_new_port_and_reach_an_added_voter() {
 #[test]
 fn topic_edited_into_the_files_applies_once_all_voters_have_it() {
     let dir = tempfile::tempdir().unwrap();
-    made(dir.path(), 9092, 2);
+    create_quorum(dir.path(), 9092, 2);
     let edit = |id| {
         let text = read_properties(dir.path(), id).unwrap() + "quorum.topic.name=orders\n";
         write_properties(dir.path(), id, &text).unwrap();

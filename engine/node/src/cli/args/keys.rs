@@ -121,7 +121,7 @@ pub(in crate::cli) struct Conditions {
     if_offset: Option<Offset>,
     /// Write only if another key was last changed at this offset. May be given several times
     #[arg(long, value_name = "OFFSET:KEY")]
-    #[arg(value_parser = OsStringValueParser::new().try_map(other))]
+    #[arg(value_parser = OsStringValueParser::new().try_map(parse_other_key_condition))]
     if_other: Vec<Condition>,
     /// Write only if the log has no record at or after this offset
     #[arg(long, value_name = "OFFSET", value_parser = offset)]
@@ -145,7 +145,7 @@ fn offset(text: &str) -> Result<Offset, &'static str> {
         .ok_or("an offset is a whole number, 0 or greater")
 }
 
-fn other(argument: OsString) -> Result<Condition, &'static str> {
+fn parse_other_key_condition(argument: OsString) -> Result<Condition, &'static str> {
     let bytes = Bytes::from(argument.into_vec());
     let colon = bytes
         .iter()

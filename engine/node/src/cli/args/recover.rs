@@ -61,7 +61,7 @@ fn engine_directory(dir: PathBuf) -> PathBuf {
 
 impl RecoverArgs {
     /// Returns the name of the dry-run flag that was given (`--plan` or `--dry-run`), if any.
-    pub(in crate::cli) fn only_plan(&self) -> Option<&'static str> {
+    pub(in crate::cli) fn dry_run_flag(&self) -> Option<&'static str> {
         let plan = self.plan.then_some("--plan");
         plan.or(self.dry_run.then_some("--dry-run"))
     }

@@ -88,7 +88,7 @@ fn on_each_node(
             .iter()
             .map(|one| format!("node {} at {}: {advice}", one.node_id, one.address)),
     );
-    let unlisted = nodes.unlisted;
+    let unlisted = nodes.incomplete_reason;
     faults.extend(
         unlisted.map(|error| {
             format!("there may be more nodes, which only the leader can list: {error}")

@@ -65,7 +65,7 @@ fn status_at(address: &(String, u16)) -> Result<AccessStatus, SecurityError> {
 /// and are ready to migrate.
 fn common_checksum(bootstrap: &Bootstrap) -> Result<i64, CliError> {
     let nodes = nodes(bootstrap, true)?;
-    let mut faults: Vec<String> = nodes.unlisted.iter().cloned().collect();
+    let mut faults: Vec<String> = nodes.incomplete_reason.iter().cloned().collect();
     let mut checksums: BTreeMap<i64, Vec<NodeId>> = BTreeMap::new();
     for &id in &nodes.voters {
         match nodes.locate(id).and_then(status_at) {

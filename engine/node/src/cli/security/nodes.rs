@@ -30,7 +30,7 @@ pub(super) struct Nodes {
     pub refused: Vec<DescribedProblem>,
     pub voters: Vec<NodeId>,
     /// The reason why the list of nodes may be incomplete, if any.
-    pub unlisted: Option<String>,
+    pub incomplete_reason: Option<String>,
 }
 
 impl Nodes {
@@ -104,7 +104,7 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
             shared_ids,
             refused,
             voters,
-            unlisted: match quorum.and(confirmed) {
+            incomplete_reason: match quorum.and(confirmed) {
                 Err(error) => Some(error.to_string()),
                 Ok(()) => (cluster.observers_known_in_ms > 0)
                     .then(|| "the leader keeps changing".to_owned()),

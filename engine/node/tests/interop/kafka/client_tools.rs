@@ -1,8 +1,8 @@
 //! Runs Kafka's tools for records, groups and topics against a quorum whose leader is killed.
 
 use crate::common::{
-    FailureDetection, Finished, TOPIC, TestResult, WAIT_LIMIT, committed_offset, read_all, run,
-    scratch_dir, voters,
+    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_LIMIT, committed_offset, read_all,
+    run, scratch_dir, voters,
 };
 use crate::interop::group::{wait_for_commit, wait_for_members};
 use crate::interop::program::Program;
@@ -46,7 +46,7 @@ impl Tools {
         command
     }
 
-    fn run(&self, class: &str, arguments: &str) -> Finished {
+    fn run(&self, class: &str, arguments: &str) -> CommandResult {
         run(self.command(class, arguments), "", WAIT_LIMIT)
     }
 

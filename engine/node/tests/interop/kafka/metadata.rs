@@ -1,7 +1,7 @@
 //! Tests a Quorate observer that replicates the metadata log of a Kafka cluster and displays it.
 
 use crate::common::{
-    FailureDetection, Finished, TestResult, WAIT_LIMIT, cluster, fixed_voter, quorate, run, s,
+    CommandResult, FailureDetection, TestResult, WAIT_LIMIT, cluster, fixed_voter, quorate, run, s,
     wait_for, wait_within,
 };
 use crate::interop::toolchain::{Ready, Toolchain, with};
@@ -74,7 +74,7 @@ impl Kafka {
     }
 
     /// Runs one of Kafka's tools.
-    pub fn tool(&self, class: &str, arguments: &[&str]) -> Finished {
+    pub fn tool(&self, class: &str, arguments: &[&str]) -> CommandResult {
         run(with(self.ready.command(class), arguments), "", WAIT_LIMIT)
     }
 }

@@ -1,7 +1,7 @@
 //! Checks that Kafka's raft log and Quorate can open each other's log directories.
 
 use crate::common::{
-    RawClient, TestResult, WAIT_LIMIT, batch, committed_bytes, copy_files, fixed_voter, is_cut,
+    RawClient, TestResult, WAIT_LIMIT, batch, committed_bytes, copy_files, fixed_voter, is_sealed,
     numbered_batch, quorate, read_all, run, wait_for,
 };
 use crate::interop::toolchain::{Ready, Toolchain};
@@ -145,7 +145,7 @@ fn died_in_a_roll(dir: &Path, end: i64) -> bool {
         return false;
     };
     let base: i64 = last[..20].parse().expect("an offset");
-    base < end && !is_cut(&dir.join(full))
+    base < end && !is_sealed(&dir.join(full))
 }
 
 /// Kills a voter repeatedly, until it dies with acknowledged records in a new segment and before it

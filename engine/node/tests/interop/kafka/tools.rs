@@ -1,14 +1,14 @@
 //! Runs Kafka's command-line tools against Quorate's nodes and files.
 
 use crate::common::{
-    Finished, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, WAIT_LIMIT, Way, assert_refused,
-    commit_offset, fixed_voter, run, stop_and_compare, voter, voters,
+    AuthMethod, CommandResult, PASSWORD, QUORATE, Secured, TOPIC, TestResult, USER, WAIT_LIMIT,
+    assert_refused, commit_offset, fixed_voter, run, stop_and_compare, voter, voters,
 };
 use crate::interop::toolchain::{Ready, Toolchain, with};
 use std::fs;
 use std::process::Command;
 
-fn run_tool(kafka: &Ready, class: &str, arguments: &[&str]) -> Finished {
+fn run_tool(kafka: &Ready, class: &str, arguments: &[&str]) -> CommandResult {
     let command = kafka.command(&format!("org.apache.kafka.tools.{class}"));
     run(with(command, arguments), "", WAIT_LIMIT)
 }
@@ -110,7 +110,7 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
 fn kafkas_tools_log_in_and_show_the_access_rules() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let secured = Secured::start(1)?;
-    let way = Way::Login("SCRAM-SHA-512");
+    let way = AuthMethod::Login("SCRAM-SHA-512");
     let config = secured.settings_file(way)?.display().to_string();
     let server = secured.bootstrap(way);
     let access = ["--bootstrap-server", &server, "--command-config", &config];
@@ -241,7 +241,7 @@ fn kafkas_tool_reads_sealed_segments_their_indexes_and_checkpoints() -> TestResu
 #[test]
 fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
-    let secured = Secured::switched(3)?;
+    let secured = Secured::with_access_in_log(3)?;
     let follower = secured.voters.others(secured.voters.leader()?.leader_id)[0];
     let server = format!("--bootstrap-server {}", secured.voters.address(follower));
     let tool = |class: &str, words: &str| {
@@ -260,12 +260,12 @@ fn kafkas_tools_change_the_users_and_rules_in_the_log_through_a_follower() -> Te
         format!("--allow-principal User:bob --producer --consumer --topic {TOPIC} --group g");
     tool("AclCommand", &format!("--add {rights}"));
 
-    let settings = secured.settings(Way::Login("SCRAM-SHA-256"));
+    let settings = secured.settings(AuthMethod::Login("SCRAM-SHA-256"));
     let settings = settings.replace(PASSWORD, "secret").replace(USER, "bob");
     fs::write(secured.file("bob"), settings)?;
     let append = || {
         let mut command = Command::new(QUORATE);
-        let servers = secured.bootstrap(Way::Login("SCRAM-SHA-256"));
+        let servers = secured.bootstrap(AuthMethod::Login("SCRAM-SHA-256"));
         command.args(["append", "--bootstrap-server", &servers, "--command-config"]);
         command.arg(secured.file("bob"));
         run(command, "line\n", WAIT_LIMIT)

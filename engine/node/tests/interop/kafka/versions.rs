@@ -76,7 +76,7 @@ const METADATA_TOPIC_ID: Uuid = Uuid([0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 
 struct Exchange {
     request: Vec<u8>,
     answer: Vec<u8>,
-    said: ApiResponse,
+    response: ApiResponse,
 }
 
 /// Sends a request to `address` on a new connection.
@@ -115,11 +115,11 @@ fn ask(address: &str, version: i16, request: &ApiRequest) -> Exchange {
         assert!(count > 0, "{what}: Kafka closed the connection");
         frames.received(&bytes[..count]);
     };
-    let (said, answer) = read_answer(api, version, &frame);
+    let (response, answer) = read_answer(api, version, &frame);
     Exchange {
         request: out.as_bytes().to_vec(),
         answer,
-        said,
+        response,
     }
 }
 
@@ -400,7 +400,7 @@ fn make_topic(broker: &str) -> Uuid {
     wait_for("a topic with a leader", || {
         TcpStream::connect(broker).ok()?;
         let request = sample_request(ListenerKind::Client, ApiKey::Metadata, 13, Uuid::default());
-        let ApiResponse::Metadata(answer) = ask(broker, 13, &request).said else {
+        let ApiResponse::Metadata(answer) = ask(broker, 13, &request).response else {
             unreachable!("decoded as Metadata");
         };
         let topic = answer.topics.first()?;
@@ -417,7 +417,7 @@ fn wait_for_coordinator(broker: &str) {
             2,
             &sample_request(ListenerKind::Client, api, 2, Uuid::default()),
         )
-        .said
+        .response
     };
     wait_for("a coordinator", || {
         said(ApiKey::FindCoordinator);
@@ -436,7 +436,7 @@ fn offered_by(address: &str) -> HashSet<(i16, i16)> {
         4,
         Uuid::default(),
     );
-    let ApiResponse::ApiVersions(answer) = ask(address, 4, &request).said else {
+    let ApiResponse::ApiVersions(answer) = ask(address, 4, &request).response else {
         unreachable!("decoded as ApiVersions");
     };
     let versions = answer

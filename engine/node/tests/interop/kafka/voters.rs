@@ -2,7 +2,7 @@
 //! voter, and Kafka's tools upgrade and reassign a Quorate quorum.
 
 use crate::common::{
-    FailureDetection, Finished, TOPIC, TestResult, WAIT_LIMIT, fixed_voters, run, wait_for,
+    CommandResult, FailureDetection, TOPIC, TestResult, WAIT_LIMIT, fixed_voters, run, wait_for,
 };
 use crate::interop::kafka::metadata::{Kafka, kafka_with_observer};
 use crate::interop::kafka::quorum::{Kind, Quorum};
@@ -20,7 +20,7 @@ const QUORUM: &str = "org.apache.kafka.tools.MetadataQuorumCommand";
 const REASSIGN: &str = "org.apache.kafka.tools.reassign.ReassignPartitionsCommand";
 const FEATURES: &str = "org.apache.kafka.tools.FeatureCommand";
 
-fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> Finished {
+fn tool(kafka: &Ready, class: &str, arguments: &[&str]) -> CommandResult {
     run(with(kafka.command(class), arguments), "", WAIT_LIMIT)
 }
 

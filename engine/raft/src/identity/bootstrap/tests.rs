@@ -171,7 +171,7 @@ impl Run {
                     directory_id,
                     start: 1,
                 };
-                raft.on_holders_named(&[holder], None);
+                raft.on_voter_table_received(&[holder], None);
                 self.flags.is_accepted = true;
             }
             Step::Append if end < FULL_LOG => {
@@ -231,7 +231,7 @@ impl Run {
         raft.check_invariants();
         assert_eq!(raft.bootstrap.phase, flags.phase(*rule), "{flags:?}");
 
-        assert_eq!(raft.listens_first(), self.listens_first());
+        assert_eq!(raft.must_listen_for_quorum(), self.listens_first());
         assert_eq!(raft.is_unadmitted(), self.is_unadmitted());
         assert_eq!(raft.knows_of_quorum(), self.knows_of_quorum());
         assert_eq!(raft.awaits_unanimous_bootstrap(), self.awaits_all());

@@ -11,10 +11,10 @@ use quorate_wire::list_groups::{ListGroupsRequest, ListGroupsResponse, ListedGro
 use std::collections::BTreeSet;
 
 /// The first DescribeGroups version in which an unknown group is an error (KIP-1043).
-const NOT_FOUND_SINCE: i16 = 6;
+const NOT_FOUND_MIN_VERSION: i16 = 6;
 
 impl<T> Coordinator<T> {
-    fn listed(&self, offsets: &GroupOffsets, name: &str) -> Option<ListedGroup> {
+    fn listed_group(&self, offsets: &GroupOffsets, name: &str) -> Option<ListedGroup> {
         let group = self.with_members(name);
         (group.is_some() || offsets.get(name).is_some()).then(|| ListedGroup {
             group_id: name.to_owned(),
@@ -48,7 +48,7 @@ impl<T> Coordinator<T> {
         let names: BTreeSet<_> = names.collect();
         let groups = names
             .into_iter()
-            .filter_map(|name| self.listed(offsets, name));
+            .filter_map(|name| self.listed_group(offsets, name));
         ListGroupsResponse {
             groups: groups
                 .filter(|one| has_state(&one.group_state) && has_type(&one.group_type))
@@ -71,10 +71,10 @@ impl<T> Coordinator<T> {
                 group_state: "Dead".to_owned(),
                 ..Default::default()
             };
-            if let Some(listed) = self.listed(offsets, name) {
+            if let Some(listed) = self.listed_group(offsets, name) {
                 described.group_state = listed.group_state;
                 described.protocol_type = listed.protocol_type;
-            } else if version >= NOT_FOUND_SINCE {
+            } else if version >= NOT_FOUND_MIN_VERSION {
                 described.error_code = ErrorCode::GROUP_ID_NOT_FOUND;
                 described.error_message =
                     Some("the group has neither members nor a committed offset".to_owned());

@@ -25,7 +25,7 @@ const METADATA_BYTES_MAX: usize = 4096;
 /// Minimum time for which an empty group's offset is kept after its commit (Kafka's default).
 const RETENTION_MS: i64 = 7 * 24 * 60 * 60 * 1000;
 /// The first OffsetFetch version that can query several groups at once.
-const GROUPS_SINCE: i16 = 8;
+const MULTI_GROUP_MIN_VERSION: i16 = 8;
 
 /// The coordinator's interface for reading and writing group offsets in the leader's log.
 pub trait OffsetLog {
@@ -249,7 +249,7 @@ pub fn fetch_offsets(
     request: &OffsetFetchRequest,
 ) -> OffsetFetchResponse {
     let mut response = OffsetFetchResponse::default();
-    if version < GROUPS_SINCE {
+    if version < MULTI_GROUP_MIN_VERSION {
         response.topics = of_group(
             offsets.get(&request.group_id),
             topic,

@@ -87,7 +87,7 @@ impl Harness {
         response.clone().try_into().ok()
     }
 
-    fn joined(&self, token: usize) -> JoinGroupResponse {
+    fn join_response(&self, token: usize) -> JoinGroupResponse {
         self.response(token).expect("a response")
     }
 
@@ -159,7 +159,7 @@ impl Harness {
         response.topics[0].partitions[0].error_code
     }
 
-    fn pass(&mut self, ms: u64) {
+    fn advance_time(&mut self, ms: u64) {
         self.now = self.now.plus_ms(ms);
         self.coordinator.on_tick(self.now, &mut self.out);
     }
@@ -167,7 +167,7 @@ impl Harness {
     /// Joins and syncs the first member, which leaves the group stable.
     fn first(&mut self) -> JoinGroupResponse {
         let token = self.join("");
-        let joined = self.joined(token);
+        let joined = self.join_response(token);
         self.sync(&joined);
         joined
     }
@@ -185,7 +185,7 @@ fn second_member_waits_for_the_first_and_remains_after_its_session() {
     );
     assert_eq!(harness.commit("g", &old, 5, 0), ErrorCode::NONE);
     let first = harness.join(&old.member_id);
-    let (first, second) = (harness.joined(first), harness.joined(second));
+    let (first, second) = (harness.join_response(first), harness.join_response(second));
     assert_eq!((first.members.len(), second.members.len()), (2, 0));
     assert_eq!(
         harness.commit("g", &old, 6, 0),
@@ -200,9 +200,9 @@ fn second_member_waits_for_the_first_and_remains_after_its_session() {
     harness.sync(&first);
     assert_eq!(harness.part(waiting).unwrap(), second.member_id);
 
-    harness.pass(999);
+    harness.advance_time(999);
     assert_eq!(harness.heartbeat(&second, None), ErrorCode::NONE);
-    harness.pass(1);
+    harness.advance_time(1);
     assert_eq!(
         harness.heartbeat(&second, None),
         ErrorCode::REBALANCE_IN_PROGRESS
@@ -212,7 +212,7 @@ fn second_member_waits_for_the_first_and_remains_after_its_session() {
         ErrorCode::UNKNOWN_MEMBER_ID
     );
     let again = harness.join(&second.member_id);
-    assert_eq!(harness.joined(again).leader, second.member_id);
+    assert_eq!(harness.join_response(again).leader, second.member_id);
     assert_eq!(harness.log.offsets.get("g").unwrap().offset, Offset(5));
 }
 
@@ -226,14 +226,14 @@ fn member_that_only_sends_heartbeats_is_removed_after_the_rebalance_timeout() {
             harness.heartbeat(&stuck, None),
             ErrorCode::REBALANCE_IN_PROGRESS
         );
-        harness.pass(500);
+        harness.advance_time(500);
     }
-    let second = harness.joined(second);
+    let second = harness.join_response(second);
     assert_eq!(second.members.len(), 1);
     // The new group leader never submits an assignment.
     for _ in 0..6 {
         assert_eq!(harness.heartbeat(&second, None), ErrorCode::NONE);
-        harness.pass(500);
+        harness.advance_time(500);
     }
     assert_eq!(
         harness.heartbeat(&second, None),
@@ -246,10 +246,10 @@ fn restarted_member_with_a_fixed_id_keeps_its_part_and_fences_the_old_process() 
     for version in [5, 9] {
         let mut harness = Harness::new();
         let old = harness.send_join(version, joining("", Some("a"), &["range"]));
-        let old = harness.joined(old);
+        let old = harness.join_response(old);
         harness.sync(&old);
         let new = harness.send_join(version, joining("", Some("a"), &["range"]));
-        let new = harness.joined(new);
+        let new = harness.join_response(new);
         assert_eq!(new.generation_id, old.generation_id);
         assert_eq!(new.skip_assignment, version == 9);
         assert_eq!(new.leader == new.member_id, version == 9);
@@ -268,7 +268,7 @@ fn joins_outside_the_limits_get_their_errors() {
     harness.first();
     let mut error_of = |request| {
         let token = harness.send_join(9, request);
-        harness.joined(token).error_code
+        harness.join_response(token).error_code
     };
     let good = || joining("", None, &["sticky", "range"]);
     assert_eq!(
@@ -377,10 +377,10 @@ fn random_requests_are_each_answered_once_and_leave_nothing_behind() {
                 3..5 => drop(harness.sync(&known)),
                 5 => drop(harness.heartbeat(&known, instance)),
                 6 => harness.leave(&known.member_id),
-                _ => harness.pass(below(1200) as u64),
+                _ => harness.advance_time(below(1200) as u64),
             }
         }
-        (0..20).for_each(|_| harness.pass(1000));
+        (0..20).for_each(|_| harness.advance_time(1000));
         harness.out.sort_by_key(|(token, _)| *token);
         assert!(
             harness

@@ -16,10 +16,10 @@ const OPEN_MAX: usize = 8;
 ///
 /// Producers retry in order. If only the later batch is resent for this long, the earlier one must
 /// have been resolved, for example by another leader.
-const HELD_BACK_MS: u64 = 2_000;
+const WITHHOLD_ERROR_MS: u64 = 2_000;
 
 /// Maximum expected delay between two pipelined batches, equal to the usual client timeout.
-const BEHIND_MS: u64 = 30_000;
+const PIPELINED_DELAY_MAX_MS: u64 = 30_000;
 
 struct Open {
     first_sequence: i32,
@@ -44,15 +44,16 @@ impl OpenBatches {
     ) -> bool {
         let numbers = batch.numbers;
         let key = (connection, numbers.producer_id, numbers.producer_epoch);
-        let is_first =
-            |one: &Open| one.first_sequence == 0 && now.ms_since(one.arrived) < BEHIND_MS;
+        let is_first = |one: &Open| {
+            one.first_sequence == 0 && now.ms_since(one.arrived) < PIPELINED_DELAY_MAX_MS
+        };
         let open = self.0.get_mut(&key).filter(|_| numbers.first_sequence != 0);
         open.is_some_and(|open| open.iter().any(is_first))
     }
 
     /// Records a batch's result. Returns `true` if `error` must be replaced by a retriable error
     /// because an earlier batch is unresolved.
-    pub(in crate::client_service) fn holds_back(
+    pub(in crate::client_service) fn must_withhold_error(
         &mut self,
         arrived: Instant,
         connection: ConnectionKey,
@@ -80,7 +81,7 @@ impl OpenBatches {
                 later.held_since = None;
             }
         }
-        if held_since.is_some_and(|since| arrived.ms_since(since) >= HELD_BACK_MS) {
+        if held_since.is_some_and(|since| arrived.ms_since(since) >= WITHHOLD_ERROR_MS) {
             open.retain(|one| !is_before(one.first_sequence, own));
         }
         let is_final = !is_acknowledgement(error) && !is_retriable(error);

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 /// Minimum number of insertions that an entry survives. The map holds at most twice this many.
-const KEPT: usize = 16_384;
+const RETAINED_ENTRIES_MIN: usize = 16_384;
 
 /// A bounded map that keeps the most recently inserted entries.
 pub(super) struct Recent<K, V> {
@@ -28,7 +28,7 @@ impl<K: Eq + Hash, V> Recent<K, V> {
 
     pub(super) fn insert(&mut self, key: K, value: V) {
         self.remove(&key);
-        if self.newer.len() == KEPT {
+        if self.newer.len() == RETAINED_ENTRIES_MIN {
             self.older = std::mem::take(&mut self.newer);
         }
         self.newer.insert(key, value);
@@ -47,12 +47,12 @@ mod tests {
     #[test]
     fn full_map_drops_the_oldest_entries_and_keeps_the_newest() {
         let mut map = Recent::default();
-        let count = 4 * KEPT + 1;
+        let count = 4 * RETAINED_ENTRIES_MIN + 1;
         for key in 0..count {
             map.insert(key, ());
-            assert!(map.newer.len() + map.older.len() <= 2 * KEPT);
+            assert!(map.newer.len() + map.older.len() <= 2 * RETAINED_ENTRIES_MIN);
         }
         assert!(map.get_mut(&0).is_none());
-        assert!((count - KEPT..count).all(|key| map.get_mut(&key).is_some()));
+        assert!((count - RETAINED_ENTRIES_MIN..count).all(|key| map.get_mut(&key).is_some()));
     }
 }

@@ -33,12 +33,12 @@ pub(in crate::client_service) enum SequenceDecision {
     Sequence(SequenceError),
 }
 
-struct Refused {
+struct RefusedBatch {
     record: LoggedRefusal,
     message: String,
     /// The producer's latest rejection record in the log when this entry was created. It may belong
     /// to an earlier batch.
-    logged: Option<(Offset, LoggedRefusal)>,
+    logged_refusal: Option<(Offset, LoggedRefusal)>,
     at: Instant,
     /// The connection on which the rejected batch last arrived.
     connection: ConnectionKey,
@@ -51,11 +51,11 @@ struct Refused {
 
 /// The last rejected batch of each producer, by producer id.
 #[derive(Default)]
-pub(in crate::client_service) struct RefusedBatches(Recent<i64, Refused>);
+pub(in crate::client_service) struct RefusedBatches(Recent<i64, RefusedBatch>);
 
 impl RefusedBatches {
     /// Reconciles a producer's cached rejection with the log, which other leaders may have changed.
-    pub(in crate::client_service) fn follow(
+    pub(in crate::client_service) fn sync_with_log(
         &mut self,
         now: Instant,
         connection: ConnectionKey,
@@ -65,14 +65,14 @@ impl RefusedBatches {
     ) {
         let logged = state.refusals.get(id);
         // An unlogged condition failure may depend on records that another leader has truncated.
-        let is_outdated = |known: &mut Refused| {
+        let is_outdated = |known: &mut RefusedBatch| {
             let is_unlogged = known.record.failed.is_some() && known.offset().is_none();
             is_unlogged && known.last_in.is_some_and(|epoch| epoch != leader_epoch)
         };
         if self.0.get_mut(&id).is_some_and(is_outdated) {
             self.0.remove(&id);
         }
-        if self.0.get_mut(&id).and_then(|known| known.logged) != logged {
+        if self.0.get_mut(&id).and_then(|known| known.logged_refusal) != logged {
             let Some((_, record)) = logged else {
                 return self.0.remove(&id);
             };
@@ -128,7 +128,7 @@ impl RefusedBatches {
             let is_same_connection =
                 std::mem::replace(&mut refused.connection, connection) == connection;
             if !is_same_connection || now.ms_since(refused.at) < SAME_REFUSAL_MS {
-                return refused.again();
+                return refused.repeat_refusal();
             }
         }
         let gap_start = old.gap_start;
@@ -143,7 +143,7 @@ impl RefusedBatches {
         }
         if is_before(first, old.first_sequence) {
             // The producer has skipped these numbers, so this is a delayed copy.
-            return refused.again();
+            return refused.repeat_refusal();
         }
         let is_next = first == sequence_after(old.last_sequence, 1);
         let skips = is_next && refused.next_arrived.replace(connection) == Some(connection);
@@ -186,10 +186,10 @@ impl RefusedBatches {
         (record, message): (LoggedRefusal, String),
         state: &DerivedState,
     ) {
-        let refused = Refused {
+        let refused = RefusedBatch {
             record,
             message,
-            logged: state.refusals.get(record.producer_id),
+            logged_refusal: state.refusals.get(record.producer_id),
             at: now,
             connection,
             last_in: Some(leader_epoch),
@@ -207,14 +207,14 @@ impl RefusedBatches {
     }
 }
 
-impl Refused {
+impl RefusedBatch {
     /// Returns the offset of this rejection's record, if it was logged.
     fn offset(&self) -> Option<Offset> {
-        let (offset, logged) = self.logged?;
+        let (offset, logged) = self.logged_refusal?;
         (logged == self.record).then_some(offset)
     }
 
-    fn again(&self) -> SequenceDecision {
+    fn repeat_refusal(&self) -> SequenceDecision {
         SequenceDecision::Again(self.record.error, self.message.clone(), self.offset())
     }
 }

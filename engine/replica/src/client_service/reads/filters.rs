@@ -11,10 +11,10 @@
 //! number of slots limits the slices in flight. Other readers queue for a slot and hold no records
 //! meanwhile.
 
-use super::{Context, Reader, Readers, Requester, ended_wait};
+use super::{Context, Reader, Readers, Requester, empty_response};
 use crate::replica::CommittedRead;
 use crate::work::batch_check::{BatchCheck, CheckId, CheckTask};
-use crate::work::prefix_filter::{Filtered, INLINE_BYTES_MAX, filter, is_quick};
+use crate::work::prefix_filter::{Filtered, INLINE_BYTES_MAX, can_run_inline, filter};
 use bytes::Bytes;
 use quorate_format::Decompressor;
 use quorate_raft::{Instant, Offset};
@@ -50,7 +50,7 @@ impl Filters {
         self.queue.len() + self.filtering.len()
     }
 
-    pub(super) fn forget(&mut self, is_gone: &impl Fn(Requester) -> bool) {
+    pub(super) fn drop_closed_requests(&mut self, is_gone: &impl Fn(Requester) -> bool) {
         self.queue.retain(|(_, reader)| !is_gone(reader.requester));
         for (_, reader) in &mut self.filtering {
             reader.take_if(|reader| is_gone(reader.requester));
@@ -85,7 +85,7 @@ pub(super) fn attach(cx: &mut Context, reader: &mut Reader, asked: &KeyFilter) {
     }));
     reader.bytes_max = reader.bytes_max.min(SLICE_BYTES);
     // Respond as soon as one record matches.
-    reader.lacking = 0;
+    reader.missing_bytes = 0;
 }
 
 /// Skips the parts of the log that a list does not need. Returns whether the Fetch should now
@@ -149,7 +149,7 @@ impl Readers {
             self.respond_with(cx, reader, slice);
         } else if reader
             .end(cx.replica)
-            .is_some_and(|end| is_quick(&slice, end))
+            .is_some_and(|end| can_run_inline(&slice, end))
         {
             let filtered = filter(&slice, from, prefix, &mut Decompressor::new());
             cx.replica.recycle(slice);
@@ -209,7 +209,7 @@ impl Readers {
         if goes_on {
             return Some(reader);
         }
-        let mut parts = cx.replica.spare_records();
+        let mut parts = cx.replica.recycled_record_buffer();
         parts.push(records);
         self.respond_with(cx, reader, parts);
         None
@@ -225,7 +225,8 @@ impl Readers {
         }
         let now = cx.now.instant;
         while let Some((_, reader)) = self.filters.queue.pop_front_if(|(until, _)| *until <= now) {
-            cx.responses.push(ended_wait(cx.broker, cx.replica, reader));
+            cx.responses
+                .push(empty_response(cx.broker, cx.replica, reader));
         }
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 const OK: ErrorCode = ErrorCode::NONE;
-const AGAIN: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
+const RETRIABLE: ErrorCode = ErrorCode::NOT_ENOUGH_REPLICAS;
 const TIMED_OUT: ErrorCode = ErrorCode::REQUEST_TIMED_OUT;
 const INVALID: ErrorCode = ErrorCode::INVALID_RECORD;
 const FULL: ErrorCode = ErrorCode::POLICY_VIOLATION;
@@ -29,7 +29,11 @@ fn invalid(sequence: i32) -> Vec<u8> {
 
 impl Harness {
     /// Sends batches on one connection, commits them, and returns all errors since the last call.
-    fn ask<const N: usize>(&mut self, connection: u64, batches: [Vec<u8>; N]) -> Vec<ErrorCode> {
+    fn produce_and_commit<const N: usize>(
+        &mut self,
+        connection: u64,
+        batches: [Vec<u8>; N],
+    ) -> Vec<ErrorCode> {
         self.pipeline(connection, batches);
         if self.flushed < self.appended {
             self.flush();
@@ -52,8 +56,8 @@ impl Harness {
     fn with_open_batch() -> Self {
         let mut harness = Self::leader(1);
         harness.pipeline(1, [good(0)]);
-        harness.pass(1_000);
-        assert_eq!(harness.ask(1, []), [TIMED_OUT]);
+        harness.advance_time(1_000);
+        assert_eq!(harness.produce_and_commit(1, []), [TIMED_OUT]);
         harness
     }
 }
@@ -63,36 +67,50 @@ fn retry_of_a_refused_batch_gets_the_same_refusal_after_its_cause_has_ended() {
     let mut harness = Harness::leader(1);
     let end = harness.appended;
     harness.set_full(true);
-    assert_eq!(harness.ask(1, [good(0)]), [FULL]);
+    assert_eq!(harness.produce_and_commit(1, [good(0)]), [FULL]);
     harness.set_full(false);
-    assert_eq!(harness.ask(1, [good(0)]), [FULL]);
-    harness.pass(60_000);
-    assert_eq!(harness.ask(2, [good(0)]), [FULL], "a delayed copy");
+    assert_eq!(harness.produce_and_commit(1, [good(0)]), [FULL]);
+    harness.advance_time(60_000);
+    assert_eq!(
+        harness.produce_and_commit(2, [good(0)]),
+        [FULL],
+        "a delayed copy"
+    );
     assert_eq!(harness.appended, end);
-    assert_eq!(harness.ask(2, [good(0)]), [OK], "the application's retry");
+    assert_eq!(
+        harness.produce_and_commit(2, [good(0)]),
+        [OK],
+        "the application's retry"
+    );
 }
 
 #[test]
 fn refused_sequence_with_other_content_is_a_new_batch() {
     let mut harness = Harness::leader(1);
-    assert_eq!(harness.ask(1, [invalid(0), good(1)]), [INVALID, AGAIN]);
-    assert_eq!(harness.ask(1, [good(0), good(1)]), [OK, OK]);
-    assert_eq!(harness.ask(1, [good(3)]), [OUT_OF_ORDER]);
+    assert_eq!(
+        harness.produce_and_commit(1, [invalid(0), good(1)]),
+        [INVALID, RETRIABLE]
+    );
+    assert_eq!(harness.produce_and_commit(1, [good(0), good(1)]), [OK, OK]);
+    assert_eq!(harness.produce_and_commit(1, [good(3)]), [OUT_OF_ORDER]);
 }
 
 #[test]
 fn next_batch_is_accepted_at_its_second_arrival_on_one_connection() {
     let mut harness = Harness::leader(1);
-    assert_eq!(harness.ask(1, [good(0)]), [OK]);
+    assert_eq!(harness.produce_and_commit(1, [good(0)]), [OK]);
     let end = harness.appended;
     for _ in 0..2 {
-        let results = harness.ask(1, [invalid(1), good(2), good(3), good(3)]);
-        assert_eq!(results, [INVALID, AGAIN, AGAIN, AGAIN]);
+        let results = harness.produce_and_commit(1, [invalid(1), good(2), good(3), good(3)]);
+        assert_eq!(results, [INVALID, RETRIABLE, RETRIABLE, RETRIABLE]);
     }
-    assert_eq!(harness.ask(2, [good(2)]), [AGAIN]);
+    assert_eq!(harness.produce_and_commit(2, [good(2)]), [RETRIABLE]);
     assert_eq!(harness.appended, end);
-    assert_eq!(harness.ask(2, [good(2), good(3), good(2)]), [OK; 3]);
-    assert_eq!(harness.ask(1, [invalid(1)]), [INVALID]);
+    assert_eq!(
+        harness.produce_and_commit(2, [good(2), good(3), good(2)]),
+        [OK; 3]
+    );
+    assert_eq!(harness.produce_and_commit(1, [invalid(1)]), [INVALID]);
     assert_eq!(harness.appended, Offset(end.0 + 2));
 }
 
@@ -100,29 +118,41 @@ fn next_batch_is_accepted_at_its_second_arrival_on_one_connection() {
 fn producer_skips_several_refused_batches_and_their_copies_stay_refused() {
     let mut harness = Harness::leader(1);
     harness.set_full(true);
-    assert_eq!(harness.ask(1, [good(0)]), [FULL]);
+    assert_eq!(harness.produce_and_commit(1, [good(0)]), [FULL]);
     for sequence in 1..3 {
-        let results = harness.ask(1, [good(sequence), good(sequence)]);
-        assert_eq!(results, [AGAIN, FULL]);
+        let results = harness.produce_and_commit(1, [good(sequence), good(sequence)]);
+        assert_eq!(results, [RETRIABLE, FULL]);
     }
     harness.set_full(false);
-    assert_eq!(harness.ask(2, [good(0), good(1), good(2)]), [FULL; 3]);
-    assert_eq!(harness.ask(1, [good(3), good(3)]), [AGAIN, OK]);
+    assert_eq!(
+        harness.produce_and_commit(2, [good(0), good(1), good(2)]),
+        [FULL; 3]
+    );
+    assert_eq!(
+        harness.produce_and_commit(1, [good(3), good(3)]),
+        [RETRIABLE, OK]
+    );
 }
 
 #[test]
 fn producer_continues_with_a_new_epoch_after_a_refusal() {
     let mut harness = Harness::leader(1);
-    assert_eq!(harness.ask(1, [invalid(0), good(1)]), [INVALID, AGAIN]);
+    assert_eq!(
+        harness.produce_and_commit(1, [invalid(0), good(1)]),
+        [INVALID, RETRIABLE]
+    );
     let renumbered = [batch(1, 0, b"good"), batch(1, 1, b"more")];
-    assert_eq!(harness.ask(1, renumbered), [OK, OK]);
+    assert_eq!(harness.produce_and_commit(1, renumbered), [OK, OK]);
 }
 
 #[test]
 fn batch_in_the_log_is_a_duplicate_although_new_batches_are_refused() {
     let mut harness = Harness::with_open_batch();
     harness.set_full(true);
-    assert_eq!(harness.ask(1, [good(0), good(1)]), [OK, FULL]);
+    assert_eq!(
+        harness.produce_and_commit(1, [good(0), good(1)]),
+        [OK, FULL]
+    );
 }
 
 #[test]
@@ -130,7 +160,7 @@ fn final_error_waits_for_the_commit_of_an_earlier_batch() {
     let mut harness = Harness::leader(1);
     harness.pipeline(1, [good(0), invalid(1)]);
     assert_eq!(harness.results, []);
-    assert_eq!(harness.ask(1, []), [OK, INVALID]);
+    assert_eq!(harness.produce_and_commit(1, []), [OK, INVALID]);
 }
 
 #[test]
@@ -139,9 +169,12 @@ fn final_error_is_held_back_if_an_earlier_batch_times_out() {
         let mut harness = Harness::leader(1);
         harness.pipeline(1, [good(0)]);
         harness.send(1, refused_timeout_ms, invalid(1));
-        harness.pass(1_000);
-        assert_eq!(harness.ask(1, []), [TIMED_OUT, AGAIN]);
-        assert_eq!(harness.ask(1, [good(0), invalid(1)]), [OK, INVALID]);
+        harness.advance_time(1_000);
+        assert_eq!(harness.produce_and_commit(1, []), [TIMED_OUT, RETRIABLE]);
+        assert_eq!(
+            harness.produce_and_commit(1, [good(0), invalid(1)]),
+            [OK, INVALID]
+        );
     }
 }
 
@@ -150,33 +183,45 @@ fn final_error_is_held_back_if_the_leader_resigns_before_an_earlier_commit() {
     let mut harness = Harness::leader(3);
     harness.pipeline(1, [good(0), invalid(1)]);
     harness.member.fail(harness.now);
-    harness.turn();
-    assert_eq!(harness.results, [ErrorCode::NOT_LEADER_OR_FOLLOWER, AGAIN]);
+    harness.run_iteration();
+    assert_eq!(
+        harness.results,
+        [ErrorCode::NOT_LEADER_OR_FOLLOWER, RETRIABLE]
+    );
 }
 
 #[test]
 fn success_of_a_later_batch_does_not_close_an_open_batch() {
     let mut harness = Harness::with_open_batch();
-    assert_eq!(harness.ask(1, [good(1), invalid(2)]), [OK, AGAIN]);
-    assert_eq!(harness.ask(1, [invalid(2)]), [AGAIN]);
-    assert_eq!(harness.ask(1, [good(0), invalid(2)]), [OK, INVALID]);
+    assert_eq!(
+        harness.produce_and_commit(1, [good(1), invalid(2)]),
+        [OK, RETRIABLE]
+    );
+    assert_eq!(harness.produce_and_commit(1, [invalid(2)]), [RETRIABLE]);
+    assert_eq!(
+        harness.produce_and_commit(1, [good(0), invalid(2)]),
+        [OK, INVALID]
+    );
 }
 
 #[test]
 fn sequence_error_does_not_overtake_an_open_batch() {
     let mut harness = Harness::with_open_batch();
-    assert_eq!(harness.ask(1, [good(2)]), [AGAIN]);
-    assert_eq!(harness.ask(1, [good(0), good(2)]), [OK, OUT_OF_ORDER]);
+    assert_eq!(harness.produce_and_commit(1, [good(2)]), [RETRIABLE]);
+    assert_eq!(
+        harness.produce_and_commit(1, [good(0), good(2)]),
+        [OK, OUT_OF_ORDER]
+    );
 }
 
 #[test]
 fn open_batch_that_ended_elsewhere_holds_a_final_error_back_only_for_a_time() {
     let mut harness = Harness::with_open_batch();
-    assert_eq!(harness.ask(2, [good(0)]), [OK]);
-    harness.pass(10_000);
-    assert_eq!(harness.ask(1, [invalid(1)]), [AGAIN]);
-    harness.pass(2_000);
-    assert_eq!(harness.ask(1, [invalid(1)]), [INVALID]);
+    assert_eq!(harness.produce_and_commit(2, [good(0)]), [OK]);
+    harness.advance_time(10_000);
+    assert_eq!(harness.produce_and_commit(1, [invalid(1)]), [RETRIABLE]);
+    harness.advance_time(2_000);
+    assert_eq!(harness.produce_and_commit(1, [invalid(1)]), [INVALID]);
 }
 
 #[test]
@@ -184,8 +229,8 @@ fn open_batch_that_keeps_failing_holds_a_final_error_back_for_good() {
     let mut harness = Harness::leader(1);
     for _ in 0..5 {
         harness.pipeline(1, [good(0)]);
-        harness.pass(3_000);
+        harness.advance_time(3_000);
         harness.pipeline(1, [invalid(1)]);
-        assert_eq!(std::mem::take(&mut harness.results), [TIMED_OUT, AGAIN]);
+        assert_eq!(std::mem::take(&mut harness.results), [TIMED_OUT, RETRIABLE]);
     }
 }

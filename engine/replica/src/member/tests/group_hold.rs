@@ -33,7 +33,7 @@ impl Harness {
             None,
             &fetch,
         );
-        self.turn();
+        self.run_iteration();
     }
 }
 
@@ -54,7 +54,7 @@ fn leader_that_expects_a_client(enables_hold: bool) -> Harness {
     for commit in 1..=COMMITS {
         harness.produce();
         harness.produce();
-        harness.pass(FLUSH_MS);
+        harness.advance_time(FLUSH_MS);
         harness.member.on_flush_time(FLUSH_MS * 1_000_000);
         harness.flush();
         harness.acknowledge(commit);
@@ -98,9 +98,9 @@ fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
     let hold_ms = FLUSH_MS * 3 / 4;
     let deadline = harness.now.instant.plus_ms(hold_ms);
     assert!(harness.member.plan_turn().is_some_and(|at| at <= deadline));
-    harness.pass(hold_ms - 1);
+    harness.advance_time(hold_ms - 1);
     assert_eq!(harness.replicated, 0);
-    harness.pass(1);
+    harness.advance_time(1);
     assert_not_held(&harness);
 }
 
@@ -108,7 +108,7 @@ fn the_driver_is_woken_to_end_a_hold_after_three_quarters_of_a_flush() {
 fn a_forwarded_proposal_ends_a_hold() {
     let mut harness = holding_leader();
     harness.member.on_forwarded_proposal();
-    harness.turn();
+    harness.run_iteration();
     assert_not_held(&harness);
 }
 
@@ -116,6 +116,6 @@ fn a_forwarded_proposal_ends_a_hold() {
 fn a_leader_that_resigns_ends_its_hold() {
     let mut harness = holding_leader();
     harness.member.stop_at_once(harness.now);
-    harness.turn();
+    harness.run_iteration();
     assert_eq!(harness.member.held_until(), None);
 }

@@ -35,7 +35,7 @@ impl Filtering {
         });
         self.harness.send(0, 60_000, builder.build());
         self.harness.report_flush();
-        self.turn();
+        self.run_iteration();
     }
 
     fn fetch(&mut self, connection: u64, from: i64, prefix: &[u8]) {
@@ -67,10 +67,10 @@ impl Filtering {
             received: now.instant,
         };
         member.on_client_request(*now, Lane::Clients, origin, request.into());
-        self.turn();
+        self.run_iteration();
     }
 
-    fn turn(&mut self) {
+    fn run_iteration(&mut self) {
         self.harness.member.finish_turn(self.harness.now);
         while let Some(work) = self.harness.member.next_work(self.harness.now) {
             if let Work::Answer(answer) = &work
@@ -97,7 +97,7 @@ impl Filtering {
         {
             let filtered = slice.run(&mut Decompressor::new());
             self.harness.member.on_checked(self.harness.now, filtered);
-            self.turn();
+            self.run_iteration();
             done += 1;
         }
         done
@@ -135,7 +135,7 @@ fn reader_without_a_turn_gets_a_response_after_a_second() {
     let mut leader = Filtering::new();
     (1..=5).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.harness.now.instant = leader.harness.now.instant.plus_ms(1_000);
-    leader.turn();
+    leader.run_iteration();
     assert_eq!(leader.results(), [(5, vec![], -1)]);
 }
 
@@ -146,7 +146,7 @@ fn quiet_prefix_gets_one_response_with_its_new_position() {
     (0..100).for_each(|_| leader.put("other", b""));
     assert_eq!((leader.work(1), leader.results()), (0, vec![]));
     leader.harness.now.instant = leader.harness.now.instant.plus_ms(500);
-    leader.turn();
+    leader.run_iteration();
     assert_eq!(leader.results(), [(1, vec![], 111)]);
 }
 
@@ -172,7 +172,7 @@ fn former_leader_tells_the_progress_of_a_filter_before_its_error() {
     assert_eq!(leader.work(usize::MAX), 10);
     let member = &mut leader.harness.member;
     (member.service).on_leadership_lost(&mut member.replica, &mut member.responses);
-    leader.turn();
+    leader.run_iteration();
     let (_, refused) = leader.responses.remove(0);
     assert_eq!(refused.error_code, ErrorCode::NOT_LEADER_OR_FOLLOWER);
     assert_eq!(leader.results(), [(1, vec![], 11)]);

@@ -6,7 +6,7 @@ use super::CleanupMutant;
 use crate::replica::CommittedRead;
 use quorate_format::{CleanupPolicy, Conditions};
 use quorate_raft::Offset;
-use quorum::{Quorum, Seen};
+use quorum::{Quorum, RecordSummary};
 
 const COMPACT: &[&str] = &["cleanup.policy=compact", "delete.retention.ms=20000"];
 const DELETE: &[&str] = &["cleanup.policy=delete", "retention.ms=60000"];
@@ -19,7 +19,7 @@ fn fill(quorum: &mut Quorum) {
     }
 }
 
-fn of_key(seen: &[Seen], key: &str) -> Vec<bool> {
+fn of_key(seen: &[RecordSummary], key: &str) -> Vec<bool> {
     let own = seen.iter().filter(|(_, other, _)| other == key);
     own.map(|(.., has_value)| *has_value).collect()
 }
@@ -45,7 +45,7 @@ fn tombstone_stays_while_any_voter_could_serve_its_value() {
         quorum.put("user", 0);
         for _ in 0..3 {
             fill(&mut quorum);
-            quorum.pass(25_000);
+            quorum.advance_time(25_000);
         }
         // A reader takes the value from one voter and the rest from another.
         quorum.elect(slow);
@@ -72,14 +72,14 @@ fn quiet_log_compacts_and_keeps_tombstones_for_their_time_and_the_last_for_good(
     let end = quorum.replica(leader).visible_end();
     let mut seconds_until = |wanted: &[bool]| {
         let is_reached = |_: &u32| {
-            quorum.pass(1_000);
+            quorum.advance_time(1_000);
             of_key(&quorum.read(None), "a") == wanted
         };
         (1..100).find(is_reached).expect("it never happens")
     };
     seconds_until(&[false]);
     assert!(seconds_until(&[]) > 20);
-    quorum.pass(100_000);
+    quorum.advance_time(100_000);
     assert_eq!(quorum.replica(leader).visible_end(), end);
     let committed = quorum.replica(leader).raft.high_watermark();
     assert_eq!(committed, end.map(|end| Offset(end.0 + 1)), "one filler");
@@ -103,27 +103,27 @@ fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
         quorum.put("user", 0);
         for _ in 0..3 {
             fill(&mut quorum);
-            quorum.pass(25_000);
+            quorum.advance_time(25_000);
         }
         assert!(of_key(&quorum.read(None), "user").is_empty());
         quorum.kill(slow);
         quorum.set(policy);
         quorum.put("kept", 10);
         quorum.put("kept", 10);
-        quorum.pass(2_000);
+        quorum.advance_time(2_000);
         for node in [leader, 3 - leader - slow] {
             quorum.kill(node);
             quorum.start(node);
         }
         quorum.start(slow);
         quorum.leader();
-        quorum.pass(2_000);
+        quorum.advance_time(2_000);
         quorum.elect(slow);
-        quorum.pass(1_000);
+        quorum.advance_time(1_000);
         let read = quorum.replica(slow).read_committed(Offset(0), 4096);
         assert!(matches!(read, CommittedRead::NotAvailable), "{read:?}");
         quorum.nodes[slow].holds_snapshots = false;
-        quorum.pass(5_000);
+        quorum.advance_time(5_000);
         let seen = quorum.read(None);
         assert!(!of_key(&seen, "user").contains(&true), "{policy:?}");
         assert_eq!(of_key(&seen, "kept"), [true, true]);
@@ -135,21 +135,21 @@ fn snapshot_that_ends_before_a_trim_under_way_replaces_no_damaged_one() {
     let mut quorum = Quorum::new(COMPACT);
     let (leader, damaged) = (quorum.leader(), quorum.follower());
     fill(&mut quorum);
-    quorum.pass(25_000);
+    quorum.advance_time(25_000);
     quorum.nodes[leader].holds_snapshots = true;
     quorum.nodes[damaged].holds_trims = true;
     fill(&mut quorum);
     quorum.put("between", 10);
     fill(&mut quorum);
-    quorum.pass(25_000);
+    quorum.advance_time(25_000);
     quorum.nodes[damaged].holds_snapshots = true;
     quorum.damage_snapshot(damaged);
-    quorum.pass(30_000);
+    quorum.advance_time(30_000);
     quorum.nodes[damaged].holds_trims = false;
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     quorum.nodes[damaged].holds_snapshots = false;
     quorum.nodes[leader].holds_snapshots = false;
-    quorum.pass(25_000);
+    quorum.advance_time(25_000);
     quorum.elect(damaged);
     assert_eq!(of_key(&quorum.read(None), "between"), [true]);
 }
@@ -162,7 +162,7 @@ fn tombstones_stay_beside_a_voter_of_an_older_release() {
     quorum.put("user", 0);
     for _ in 0..3 {
         fill(&mut quorum);
-        quorum.pass(30_000);
+        quorum.advance_time(30_000);
     }
     assert_eq!(of_key(&quorum.read(None), "user"), [false]);
 }
@@ -178,11 +178,11 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -
     quorum.set(policy);
     (0..8).for_each(|_| fill(&mut quorum));
     quorum.set(&["cleanup.policy=keep"]);
-    quorum.pass(70_000);
+    quorum.advance_time(70_000);
     quorum.start(late);
     quorum.replica(late).cleaner.mutant = mutant;
     quorum.nodes[late].is_slow = true;
-    quorum.pass(30_000);
+    quorum.advance_time(30_000);
     quorum.nodes[late].is_slow = false;
     quorum.elect(late);
     quorum.read(None).len() == 320
@@ -209,7 +209,7 @@ fn snapshot_for_a_policy_stops_when_that_is_replaced() {
     let leader = quorum.leader();
     quorum.nodes[leader].holds_snapshots = true;
     quorum.set(&["cleanup.policy=delete", "retention.bytes=1"]);
-    quorum.pass(2_000);
+    quorum.advance_time(2_000);
     assert!(
         quorum
             .replica(leader)
@@ -219,7 +219,7 @@ fn snapshot_for_a_policy_stops_when_that_is_replaced() {
     );
     quorum.set(&["cleanup.policy=keep"]);
     quorum.nodes[leader].holds_snapshots = false;
-    quorum.pass(2_000);
+    quorum.advance_time(2_000);
     assert_eq!(quorum.read(None).len(), 40);
 }
 
@@ -231,12 +231,12 @@ fn keys_wait_for_a_leader_that_removed_records_without_telling_its_followers() {
     // The responses of such a node omit its removals, as if it had crashed before the next one.
     quorum.nodes[first].is_old = true;
     quorum.nodes[first].holds_trims = true;
-    quorum.pass(65_000);
+    quorum.advance_time(65_000);
     let removed_end = earliest(&mut quorum, first);
     quorum.set(&["cleanup.policy=keep"]);
     quorum.kill(first);
     let second = quorum.leader();
-    quorum.pass(2_000);
+    quorum.advance_time(2_000);
     assert!(earliest(&mut quorum, second) < removed_end);
     let awaited = |quorum: &mut Quorum| {
         let now = quorum.now(second);
@@ -248,7 +248,7 @@ fn keys_wait_for_a_leader_that_removed_records_without_telling_its_followers() {
 
     quorum.nodes[first].is_old = false;
     quorum.start(first);
-    quorum.pass(5_000);
+    quorum.advance_time(5_000);
     assert_eq!(quorum.leader(), second);
     assert!(awaited(&mut quorum).is_empty());
     for node in 0..3 {
@@ -265,7 +265,7 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMuta
     };
     quorum.replica(node).cleaner.mutant = mutant;
     quorum.nodes[node].clock_ahead_ms = HOUR_MS;
-    quorum.pass(12_000);
+    quorum.advance_time(12_000);
     (0..3).all(|node| earliest(&mut quorum, node) == 0)
 }
 
@@ -285,10 +285,10 @@ fn report_from_before_a_jump_of_the_leaders_clock_confirms_nothing() {
     fill(&mut quorum);
     let (leader, follower) = (quorum.leader(), quorum.follower());
     quorum.nodes[follower].clock_ahead_ms = HOUR_MS;
-    quorum.pass(2_000);
+    quorum.advance_time(2_000);
     quorum.kill(follower);
     quorum.nodes[leader].clock_ahead_ms = HOUR_MS;
-    quorum.pass(15_000);
+    quorum.advance_time(15_000);
     assert_eq!(earliest(&mut quorum, leader), 0);
 }
 
@@ -304,9 +304,9 @@ fn failed_snapshot_that_is_not_due_any_more_leaves_no_full_disk() {
         source: std::io::Error::from_raw_os_error(28),
     };
     let replica = quorum.replica(follower);
-    replica.note_snapshot(now, Err(&error.into()));
+    replica.record_snapshot_result(now, Err(&error.into()));
     assert!(replica.is_disk_full());
-    quorum.pass(3_000);
+    quorum.advance_time(3_000);
     assert!(!quorum.replica(follower).is_disk_full());
 }
 
@@ -316,10 +316,10 @@ fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
     let leader = quorum.leader();
     quorum.nodes[leader].clock_ahead_ms = -HOUR_MS;
     fill(&mut quorum);
-    quorum.pass(90_000);
+    quorum.advance_time(90_000);
     assert_eq!(quorum.read(None).len(), 40);
     quorum.nodes[leader].clock_ahead_ms = 0;
-    quorum.pass(2_000);
+    quorum.advance_time(2_000);
     assert_eq!(quorum.read(None), []);
 }
 
@@ -327,13 +327,13 @@ fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
 fn any_timestamp_expires_on_time_and_leaves_an_empty_log() {
     for timestamp in [-1, 1_700_000_000_000_000, i64::MAX] {
         let mut quorum = Quorum::new(DELETE);
-        quorum.pass(55_000);
+        quorum.advance_time(55_000);
         for _ in 0..40 {
             quorum.put_at(timestamp, "key", 2048);
         }
-        quorum.pass(59_000);
+        quorum.advance_time(59_000);
         assert_eq!(quorum.read(None).len(), 40, "{timestamp}");
-        quorum.pass(4_000);
+        quorum.advance_time(4_000);
         for node in 0..3 {
             let replica = quorum.replica(node);
             let end = replica.raft.log_end_offset();
@@ -357,7 +357,7 @@ fn consumer_that_has_read_all_expired_records_gets_the_next_one() {
     let read = quorum.put("old", 10) + 1;
     let next = quorum.follower();
     quorum.elect(next);
-    quorum.pass(70_000);
+    quorum.advance_time(70_000);
     let offset = quorum.put("new", 10);
     assert!(earliest(&mut quorum, next) > read);
     for node in 0..3 {
@@ -374,13 +374,13 @@ fn records_that_the_leader_has_removed_go_everywhere_after_a_change_of_the_polic
         let mut quorum = Quorum::new(DELETE);
         let late = quorum.follower();
         quorum.put("old", 10);
-        quorum.pass(30_000);
+        quorum.advance_time(30_000);
         let kept = quorum.put("kept", 10);
         quorum.kill(late);
-        quorum.pass(35_000);
+        quorum.advance_time(35_000);
         quorum.set(policy);
         quorum.start(late);
-        quorum.pass(3_000);
+        quorum.advance_time(3_000);
         quorum.elect(late);
         assert_eq!(quorum.read(None), [(kept, "kept".into(), true)]);
     }
@@ -392,13 +392,13 @@ fn new_leader_removes_what_the_last_one_had_removed() {
     let (leader, late) = (quorum.leader(), quorum.follower());
     quorum.nodes[late].holds_snapshots = true;
     fill(&mut quorum);
-    quorum.pass(70_000);
+    quorum.advance_time(70_000);
     assert!(earliest(&mut quorum, leader) > 0);
     quorum.set(&["cleanup.policy=keep"]);
     quorum.put("new", 10);
     quorum.elect(late);
     quorum.nodes[late].holds_snapshots = false;
-    quorum.pass(3_000);
+    quorum.advance_time(3_000);
     assert_eq!(quorum.read(None).len(), 1);
 }
 
@@ -407,7 +407,7 @@ fn restarts_do_not_stop_retention() {
     let mut quorum = Quorum::new(DELETE);
     quorum.put_at(i64::MAX, "key", 10);
     for _ in 0..5 {
-        quorum.pass(20_000);
+        quorum.advance_time(20_000);
         (0..3).for_each(|node| quorum.kill(node));
         (0..3).for_each(|node| quorum.start(node));
     }
@@ -420,7 +420,7 @@ fn follower_of_an_older_leader_removes_what_that_has_removed() {
     let (leader, follower) = (quorum.leader(), quorum.follower());
     quorum.nodes[leader].is_old = true;
     fill(&mut quorum);
-    quorum.pass(5_000);
+    quorum.advance_time(5_000);
     assert!(earliest(&mut quorum, leader) > 20);
     assert_eq!(
         earliest(&mut quorum, follower),
@@ -434,18 +434,18 @@ fn slow_download_keeps_its_own_snapshot_and_no_later_one_piles_up() {
     let leader = quorum.leader();
     let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored().to_vec();
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     let loaded = stored(&mut quorum)[0].id;
     for _ in 0..5 {
         let now = quorum.now(leader);
-        quorum.replica(leader).loading.keep(now, loaded);
+        quorum.replica(leader).loading.pin_for_backup(now, loaded);
         fill(&mut quorum);
-        quorum.pass(1_000);
+        quorum.advance_time(1_000);
         let stored = stored(&mut quorum);
         assert_eq!((stored.len(), stored[0].id), (2, loaded));
         assert_eq!(quorum.snapshot_files(leader), 2);
     }
-    quorum.pass(11_000);
+    quorum.advance_time(11_000);
     assert_eq!(quorum.snapshot_files(leader), 1);
 }
 
@@ -456,14 +456,14 @@ fn snapshot_after_a_trim_waits_for_its_room() {
     let end = |quorum: &mut Quorum| quorum.replica(leader).snapshot().unwrap().id.offset;
     quorum.nodes[leader].holds_trims = true;
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     let first = end(&mut quorum);
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     assert_eq!(end(&mut quorum), first);
     let own = &mut quorum.nodes[leader];
     (own.holds_trims, own.holds_snapshots) = (false, true);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     assert!(quorum.replica(leader).snapshots.is_making());
     assert!(quorum.replica(leader).snapshot_room() > 0);
 }
@@ -475,20 +475,20 @@ fn trimming_resumes_after_the_leaders_snapshot_has_overtaken_a_trim() {
     let log_start = |quorum: &mut Quorum| quorum.replica(slow).raft().log_start_offset();
     quorum.nodes[slow].holds_trims = true;
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     assert!(quorum.replica(slow).snapshots.is_trimming());
     quorum.nodes[slow].is_slow = true;
     while log_start(&mut quorum) == Offset(0) {
         (0..4).for_each(|_| fill(&mut quorum));
-        quorum.pass(500);
+        quorum.advance_time(500);
     }
     quorum.nodes[slow].is_slow = false;
     quorum.nodes[slow].holds_trims = false;
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
 
     let before = log_start(&mut quorum);
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     assert!(log_start(&mut quorum) > before);
 }
 
@@ -497,19 +497,19 @@ fn compaction_that_the_leaders_snapshot_overtakes_is_no_failure() {
     let mut quorum = Quorum::new(COMPACT);
     let slow = quorum.follower();
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     quorum.nodes[slow].holds_snapshots = true;
     fill(&mut quorum);
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     let before = quorum.replica(slow).snapshot().unwrap().id;
     quorum.nodes[slow].is_slow = true;
     while quorum.replica(slow).snapshot().unwrap().id == before {
         (0..4).for_each(|_| fill(&mut quorum));
-        quorum.pass(500);
+        quorum.advance_time(500);
     }
     quorum.nodes[slow].is_slow = false;
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     quorum.nodes[slow].holds_snapshots = false;
-    quorum.pass(1_000);
+    quorum.advance_time(1_000);
     assert_eq!(quorum.replica(slow).snapshot_failures().count, 0);
 }

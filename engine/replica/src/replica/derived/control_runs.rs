@@ -19,12 +19,12 @@ impl ControlRuns {
     }
 
     /// Discards the ranges that a replay from offset `next` will add again.
-    pub(super) fn forget_from(&mut self, next: Offset) {
+    pub(super) fn discard_from(&mut self, next: Offset) {
         while self.0.pop_back_if(|run| run.end >= next).is_some() {}
     }
 
     /// Returns the end offset of the last data batch below `committed`.
-    pub(super) fn data_before(&self, committed: Offset) -> Offset {
+    pub(super) fn data_end_before(&self, committed: Offset) -> Offset {
         if self.0.back().is_none_or(|run| run.end < committed) {
             return committed;
         }
@@ -46,9 +46,9 @@ mod tests {
         runs.on_data(Offset(7), Offset(7), Offset(0));
         runs.on_data(Offset(8), Offset(9), Offset(0));
         let ends =
-            |runs: &ControlRuns| [2, 4, 5, 7, 9, 10].map(|at| runs.data_before(Offset(at)).0);
+            |runs: &ControlRuns| [2, 4, 5, 7, 9, 10].map(|at| runs.data_end_before(Offset(at)).0);
         assert_eq!(ends(&runs), [2, 3, 3, 7, 8, 10]);
-        runs.forget_from(Offset(9));
+        runs.discard_from(Offset(9));
         assert_eq!(ends(&runs), [2, 3, 3, 7, 9, 10]);
     }
 }

@@ -138,17 +138,17 @@ impl KeyIndex {
     pub(crate) fn advance(&mut self, end: Offset) {
         self.end = self.end.max(end);
         if let Some(last) = self.undo.len().checked_sub(UNDO_MAX + 1) {
-            self.forget_undo(Offset(self.undo[last].offset.0 + 1));
+            self.trim_undo_log(Offset(self.undo[last].offset.0 + 1));
             self.undo.shrink_to(2 * UNDO_MAX);
         }
     }
 
     /// Discards the undo entries for offsets below `committed`.
-    pub(crate) fn forget_undo(&mut self, committed: Offset) {
+    pub(crate) fn trim_undo_log(&mut self, committed: Offset) {
         while let Some(undo) = self.undo.pop_front_if(|undo| undo.offset < committed) {
             self.undo_from = Offset(undo.offset.0 + 1);
             if let Some(replaced) = undo.before {
-                self.parts.discount(replaced, true);
+                self.parts.remove_record(replaced, true);
             }
         }
         self.parts.limit_memory();
@@ -160,7 +160,7 @@ impl KeyIndex {
     pub(crate) fn truncate(&mut self, end: Offset) -> bool {
         while let Some(undo) = self.undo.pop_back_if(|undo| undo.offset >= end) {
             let undone = self.set(undo.key, undo.before);
-            self.parts.discount(undo.offset, undone.is_some());
+            self.parts.remove_record(undo.offset, undone.is_some());
         }
         self.parts.truncate(end);
         self.end = self.end.min(end);

@@ -11,7 +11,7 @@
 const EXTRA_BYTES: [usize; 5] = [64, 16, 7, 3, 1];
 
 /// The bit that marks the first byte of a two-byte length.
-const LONG_LENGTH: u8 = 0x80;
+const TWO_BYTE_LENGTH_FLAG: u8 = 0x80;
 
 /// The number of places in a summary to which a search can jump.
 const RESTART_POINTS: usize = 7;
@@ -41,15 +41,19 @@ impl KeySummary {
                 if shared == last.key.len() {
                     continue;
                 }
-                last.ambiguous = last.ambiguous.max(shared);
+                last.shared_with_neighbours = last.shared_with_neighbours.max(shared);
             }
             stems.push(Stem {
                 key,
                 shared,
-                ambiguous: shared.max(common_length),
+                shared_with_neighbours: shared.max(common_length),
             });
         }
-        let mean = stems.iter().map(|stem| stem.ambiguous).sum::<usize>() / stems.len().max(1);
+        let mean = stems
+            .iter()
+            .map(|stem| stem.shared_with_neighbours)
+            .sum::<usize>()
+            / stems.len().max(1);
         let mut extra = 0;
         let mut size = 0;
         for candidate in EXTRA_BYTES {
@@ -211,16 +215,16 @@ struct Stem<'a> {
     /// The length that the key shares with the previous one.
     shared: usize,
     /// The greatest length that the key shares with either neighbour.
-    ambiguous: usize,
+    shared_with_neighbours: usize,
 }
 
 impl Stem<'_> {
     /// Returns the bytes to store. A key that differs from the others much earlier than the `mean`
     /// belongs to a rare family of keys, and is worth more bytes.
     fn suffix(&self, extra: usize, mean: usize) -> &[u8] {
-        let is_outlier = 4 * self.ambiguous < mean.saturating_sub(1);
+        let is_outlier = 4 * self.shared_with_neighbours < mean.saturating_sub(1);
         let extra = if is_outlier { 8 * extra } else { extra };
-        &self.key[self.shared..self.key.len().min(self.ambiguous + 1 + extra)]
+        &self.key[self.shared..self.key.len().min(self.shared_with_neighbours + 1 + extra)]
     }
 }
 
@@ -280,17 +284,17 @@ fn shared_length(left: &[u8], right: &[u8]) -> usize {
 
 fn write_length(out: &mut Vec<u8>, length: usize) {
     let [high, low] = i16::try_from(length).expect("a short key").to_be_bytes();
-    if length >= usize::from(LONG_LENGTH) {
-        out.push(high | LONG_LENGTH);
+    if length >= usize::from(TWO_BYTE_LENGTH_FLAG) {
+        out.push(high | TWO_BYTE_LENGTH_FLAG);
     }
     out.push(low);
 }
 
 fn read_length(input: &mut &[u8]) -> Option<usize> {
     let first = *input.split_off_first()?;
-    if first < LONG_LENGTH {
+    if first < TWO_BYTE_LENGTH_FLAG {
         return Some(first.into());
     }
     let low = *input.split_off_first()?;
-    Some(u16::from_be_bytes([first - LONG_LENGTH, low]).into())
+    Some(u16::from_be_bytes([first - TWO_BYTE_LENGTH_FLAG, low]).into())
 }

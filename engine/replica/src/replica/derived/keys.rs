@@ -43,7 +43,7 @@ pub(crate) struct Keys {
     /// before they are read, the build must restart.
     pub tombstones_from: Offset,
     /// Batches that have been read but not yet indexed.
-    unread: VecDeque<Bytes>,
+    unindexed_batches: VecDeque<Bytes>,
     wait: Option<Wait>,
     decompressor: Decompressor,
     decompressed: usize,
@@ -60,7 +60,7 @@ impl Keys {
 
     pub(crate) fn clear(&mut self) {
         (self.index, self.wait) = (None, None);
-        self.unread.clear();
+        self.unindexed_batches.clear();
     }
 
     pub(crate) fn on_truncate(&mut self, end: Offset) {
@@ -79,7 +79,7 @@ impl Keys {
             && self.decompressed < ITERATION_BYTES_MAX
         {
             self.tombstones_from = Offset(0);
-            self.take(header, batch);
+            self.index_batch(header, batch);
         }
     }
 
@@ -106,7 +106,7 @@ impl Keys {
 
     /// Indexes the batches that [`Self::step`] requested, when they were found in memory.
     pub(crate) fn on_batches(&mut self, now: Instant, batches: Vec<Bytes>) {
-        self.unread.extend(batches);
+        self.unindexed_batches.extend(batches);
         self.take_unread(now);
         self.wait.get_or_insert(Wait::Time(now));
     }
@@ -127,7 +127,7 @@ impl Keys {
         }
         self.wait = None;
         match (batches, snapshot_end) {
-            (Some(batches), _) if !batches.is_empty() => self.unread.push_back(batches),
+            (Some(batches), _) if !batches.is_empty() => self.unindexed_batches.push_back(batches),
             (Some(_), Some(end)) => index.advance(end),
             _ => self.wait = Some(Wait::Failed),
         }
@@ -162,12 +162,13 @@ impl Keys {
 
     fn take_unread(&mut self, now: Instant) {
         while self.wait.is_none()
-            && let Some(batches) = self.unread.front_mut()
+            && let Some(batches) = self.unindexed_batches.front_mut()
         {
             let header = BatchHeader::parse(batches).expect("reads give whole batches");
             let batch = batches.split_to(header.size);
-            self.unread.pop_front_if(|batches| batches.is_empty());
-            if !self.take(&header, &batch) {
+            self.unindexed_batches
+                .pop_front_if(|batches| batches.is_empty());
+            if !self.index_batch(&header, &batch) {
                 self.hashings += 1;
                 let (id, task) = (
                     CheckId(self.hashings),
@@ -181,7 +182,7 @@ impl Keys {
     }
 
     /// Adds a batch to the index. Returns `false` if the batch must go to a worker thread instead.
-    fn take(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
+    fn index_batch(&mut self, header: &BatchHeader, batch: &[u8]) -> bool {
         let index = self.index.as_mut().expect("only an index has batches");
         if !header.is_control() {
             let Ok(plain) = self.decompressor.plain(header, batch, BATCH_BYTES_MAX) else {

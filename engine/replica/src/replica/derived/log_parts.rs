@@ -145,7 +145,7 @@ impl LogParts {
     }
 
     /// Stops counting the record at `offset`, because it was overwritten or truncated.
-    pub(super) fn discount(&mut self, offset: Offset, has_value: bool) {
+    pub(super) fn remove_record(&mut self, offset: Offset, has_value: bool) {
         self.live_values -= usize::from(has_value);
         if offset >= self.open_start {
             *self.open.count_of(has_value) -= 1;

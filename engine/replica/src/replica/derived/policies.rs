@@ -15,7 +15,7 @@ impl Policies {
     }
 
     /// Returns the last policy set below offset `end`, or the default.
-    pub(crate) fn before(&self, end: Offset) -> CleanupPolicy {
+    pub(crate) fn policy_before(&self, end: Offset) -> CleanupPolicy {
         let count = self.0.partition_point(|(offset, _)| *offset < end);
         let newest = count.checked_sub(1).map(|at| self.0[at].1);
         newest.unwrap_or_default()
@@ -38,7 +38,7 @@ impl Policies {
         let same = newest_first.take_while(|(_, policy)| policy.cleanup == present);
         same.last().map_or(Offset(i64::MAX), |(offset, _)| *offset)
     }
-    pub(crate) fn note(&mut self, set: &LoggedSet) {
+    pub(crate) fn apply_voter_set(&mut self, set: &LoggedSet) {
         if let Some(policy) = set.voters.policy
             && self.0.last().is_none_or(|(at, _)| *at < set.offset)
         {

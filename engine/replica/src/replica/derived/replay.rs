@@ -29,37 +29,37 @@ const READ_RETRY_MS: u64 = 100;
 
 /// Upper limit on the configured checkpoint interval, in bytes of log. Crash recovery replays from
 /// a checkpoint, so a large `log.tail.bytes` must not make them rare.
-const COPY_INTERVAL_MAX: usize = 32 * 1024 * 1024;
+const CHECKPOINT_INTERVAL_MAX: usize = 32 * 1024 * 1024;
 
 /// Minimum bytes of log between checkpoints, per known producer. This is about the size of a
 /// producer's state, so checkpoints copy no more data than appends do.
 const COPY_INTERVAL_PER_PRODUCER: usize = 128;
 
 /// Bytes of log between two entries of the [`Outline`]. Only tests with small tails use less.
-const POINT_INTERVAL_MAX: usize = 256 * 1024;
+const OUTLINE_INTERVAL_MAX: usize = 256 * 1024;
 
 /// The derived state, together with its checkpoints and replay progress.
 pub(crate) struct Replay {
     state: DerivedState,
     /// The replay in progress, or `None` if the state is up to date.
-    behind: Option<Behind>,
+    active_replay: Option<ReplayProgress>,
     /// Up to two checkpoints, in offset order. The first is usually committed, so it survives a
     /// truncation.
-    earlier: VecDeque<(Offset, Arc<DerivedState>)>,
+    checkpoints: VecDeque<(Offset, Arc<DerivedState>)>,
     /// Bytes of log between two checkpoints.
-    copy_interval: usize,
+    checkpoint_interval: usize,
     uncopied: usize,
     /// The high watermark, below which the log is never truncated.
     committed: Offset,
     /// The state at the end of the newest snapshot, used when no checkpoint can serve as a replay
     /// start.
-    floor: Option<(Offset, DerivedState)>,
+    snapshot_state: Option<(Offset, DerivedState)>,
     control_runs: ControlRuns,
     outline: Outline,
 }
 
 /// The progress of a replay that rebuilds the derived state.
-struct Behind {
+struct ReplayProgress {
     /// The offset of the next batch to apply.
     next: Offset,
     /// The disk read in progress.
@@ -76,22 +76,22 @@ impl Replay {
         now: Now,
         mut state: DerivedState,
         end: Offset,
-        copy_interval: usize,
+        checkpoint_interval: usize,
     ) -> Self {
         state.producers.seen_all(now.instant);
-        let copy_interval = copy_interval.min(COPY_INTERVAL_MAX);
+        let checkpoint_interval = checkpoint_interval.min(CHECKPOINT_INTERVAL_MAX);
         let mut producers = Self {
             state,
-            behind: None,
-            earlier: VecDeque::new(),
-            copy_interval,
+            active_replay: None,
+            checkpoints: VecDeque::new(),
+            checkpoint_interval,
             uncopied: 0,
             committed: Offset(0),
-            floor: None,
+            snapshot_state: None,
             control_runs: ControlRuns::default(),
-            outline: Outline::new(end, POINT_INTERVAL_MAX.min(copy_interval / 4)),
+            outline: Outline::new(end, OUTLINE_INTERVAL_MAX.min(checkpoint_interval / 4)),
         };
-        producers.copy(end);
+        producers.save_checkpoint(end);
         producers
     }
 
@@ -102,11 +102,11 @@ impl Replay {
 
     /// Returns the derived state if it is up to date with the log.
     pub(crate) fn current(&self) -> Option<&DerivedState> {
-        self.behind.is_none().then_some(&self.state)
+        self.active_replay.is_none().then_some(&self.state)
     }
 
     pub(crate) fn current_mut(&mut self) -> Option<&mut DerivedState> {
-        self.behind.is_none().then_some(&mut self.state)
+        self.active_replay.is_none().then_some(&mut self.state)
     }
 
     /// Returns the index of derived state at earlier offsets, which snapshot creation uses.
@@ -115,26 +115,28 @@ impl Replay {
     }
 
     /// Returns the end offset of the last data batch below `committed`.
-    pub(crate) fn data_before(&self, committed: Offset) -> Offset {
-        self.control_runs.data_before(committed)
+    pub(crate) fn data_end_before(&self, committed: Offset) -> Offset {
+        self.control_runs.data_end_before(committed)
     }
 
     /// Adds an older checkpoint that recovery has found.
     pub(crate) fn take_earlier(&mut self, now: Now, (end, mut state): (Offset, DerivedState)) {
-        if self.earlier.front().is_none_or(|(at, _)| end < *at) {
+        if self.checkpoints.front().is_none_or(|(at, _)| end < *at) {
             state.producers.seen_all(now.instant);
-            self.earlier.push_front((end, Arc::new(state)));
+            self.checkpoints.push_front((end, Arc::new(state)));
         }
     }
 
     /// Returns when the next replay step is due, unless the replay is waiting for a disk read.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.behind.as_ref().and_then(|behind| behind.retry_at)
+        self.active_replay
+            .as_ref()
+            .and_then(|behind| behind.retry_at)
     }
 
     /// Applies an appended batch. Does nothing during a replay, which will reach the batch later.
     pub(crate) fn on_append(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
-        if self.behind.is_none() {
+        if self.active_replay.is_none() {
             self.observe(now, header, batch);
         }
     }
@@ -148,45 +150,46 @@ impl Replay {
         self.outline.follow(header, batch, &self.state);
         self.uncopied += header.size;
         let least = self.state.producers.count() * COPY_INTERVAL_PER_PRODUCER;
-        if self.uncopied >= self.copy_interval.max(least) && self.earlier.len() < 2 {
-            self.copy(header.end_offset());
+        if self.uncopied >= self.checkpoint_interval.max(least) && self.checkpoints.len() < 2 {
+            self.save_checkpoint(header.end_offset());
         }
     }
 
     /// Saves the current state as the checkpoint for offset `end`.
-    fn copy(&mut self, end: Offset) {
-        let is_next = self.earlier.back().is_none_or(|(last, _)| *last < end);
+    fn save_checkpoint(&mut self, end: Offset) {
+        let is_next = self.checkpoints.back().is_none_or(|(last, _)| *last < end);
         assert!(
-            is_next && self.earlier.len() < 2,
+            is_next && self.checkpoints.len() < 2,
             "a copy at {end} is out of place"
         );
         self.uncopied = 0;
-        self.earlier.push_back((end, Arc::new(self.state.clone())));
-        self.forget_copies();
+        self.checkpoints
+            .push_back((end, Arc::new(self.state.clone())));
+        self.drop_old_checkpoint();
     }
 
     pub(crate) fn on_commit(&mut self, high_watermark: Offset) {
         self.committed = high_watermark;
-        self.forget_copies();
+        self.drop_old_checkpoint();
     }
 
     /// Drops the older checkpoint once the newer one is committed.
-    fn forget_copies(&mut self) {
-        let newest = self.earlier.get(1);
+    fn drop_old_checkpoint(&mut self) {
+        let newest = self.checkpoints.get(1);
         if newest.is_some_and(|(end, _)| *end <= self.committed) {
-            self.earlier.pop_front();
+            self.checkpoints.pop_front();
         }
     }
 
     /// Starts a replay after the log was truncated to `end`, from the latest usable checkpoint.
     pub(crate) fn on_truncate(&mut self, log_start: Offset, end: Offset) {
-        while self.earlier.pop_back_if(|(at, _)| *at > end).is_some() {}
-        let next = match self.earlier.back() {
+        while self.checkpoints.pop_back_if(|(at, _)| *at > end).is_some() {}
+        let next = match self.checkpoints.back() {
             Some((at, state)) => {
                 self.state = DerivedState::clone(state);
                 *at
             }
-            None => match &self.floor {
+            None => match &self.snapshot_state {
                 Some((at, state)) if *at <= end => {
                     self.state = state.clone();
                     *at
@@ -197,9 +200,9 @@ impl Replay {
                 }
             },
         };
-        self.control_runs.forget_from(next);
+        self.control_runs.discard_from(next);
         self.outline.truncate(next);
-        self.behind = Some(Behind {
+        self.active_replay = Some(ReplayProgress {
             next,
             reading: None,
             records: None,
@@ -208,32 +211,32 @@ impl Replay {
     }
 
     /// Returns a committed checkpoint and its offset, if there is one.
-    pub(crate) fn known_at(&self) -> Option<(Offset, &Arc<DerivedState>)> {
-        let (at, state) = self.earlier.front()?;
+    pub(crate) fn committed_checkpoint(&self) -> Option<(Offset, &Arc<DerivedState>)> {
+        let (at, state) = self.checkpoints.front()?;
         (*at <= self.committed).then_some((*at, state))
     }
 
     /// Records the derived state at the end of the newest snapshot.
-    pub(crate) fn set_floor(&mut self, end: Offset, state: DerivedState) {
+    pub(crate) fn set_snapshot_state(&mut self, end: Offset, state: DerivedState) {
         self.outline.forget_before(end);
-        self.floor = Some((end, state));
+        self.snapshot_state = Some((end, state));
     }
 
     /// Resets the state after a snapshot ending at `end` has replaced the log.
     pub(crate) fn restart(&mut self, now: Now, end: Offset, state: DerivedState) {
-        self.earlier.clear();
+        self.checkpoints.clear();
         self.outline.restart(end);
         self.control_runs = ControlRuns::default();
-        self.behind = None;
+        self.active_replay = None;
         self.state = state.clone();
-        self.floor = Some((end, state));
+        self.snapshot_state = Some((end, state));
         self.state.producers.seen_all(now.instant);
-        self.copy(end);
+        self.save_checkpoint(end);
     }
 
     /// Stores the result of a disk read. `records` is `None` if it failed or the log was truncated.
     pub(crate) fn on_read(&mut self, id: ReadId, records: Option<Bytes>) {
-        if let Some(behind) = &mut self.behind
+        if let Some(behind) = &mut self.active_replay
             && behind.reading == Some(id)
         {
             behind.reading = None;
@@ -251,14 +254,14 @@ impl Replay {
         start: Offset,
         end: Offset,
     ) -> Option<Offset> {
-        let behind = self.behind.as_mut()?;
+        let behind = self.active_replay.as_mut()?;
         if behind.reading.is_some() || behind.retry_at.is_some_and(|at| at > now.instant) {
             return None;
         }
         behind.retry_at = None;
         // The log may have been trimmed past the checkpoint.
         if behind.next < start
-            && let Some((at, state)) = &self.floor
+            && let Some((at, state)) = &self.snapshot_state
         {
             self.state = state.clone();
             self.state.producers.seen_all(now.instant);
@@ -269,18 +272,18 @@ impl Replay {
         let reached = if next == end {
             end
         } else if let Some(records) = behind.records.take() {
-            self.walk(now, next, &records)
+            self.apply_batches(now, next, &records)
         } else if let Some(parts) = tail.read(next, STEP_BYTES, end) {
             let reached = parts
                 .iter()
-                .fold(next, |from, part| self.walk(now, from, part));
+                .fold(next, |from, part| self.apply_batches(now, from, part));
             assert!(reached > next, "batches in memory are whole");
             reached
         } else {
             return Some(next);
         };
         let pause_ms = if reached == next { READ_RETRY_MS } else { 0 };
-        self.behind = (reached != end).then(|| Behind {
+        self.active_replay = (reached != end).then(|| ReplayProgress {
             next: reached,
             reading: None,
             records: None,
@@ -291,14 +294,14 @@ impl Replay {
 
     /// Records that the read requested by [`Self::step`] has started.
     pub(crate) fn on_reading(&mut self, id: ReadId) {
-        self.behind
+        self.active_replay
             .as_mut()
             .expect("only a state that is behind reads")
             .reading = Some(id);
     }
 
     /// Applies the batches in `bytes` from offset `next` on, and returns the offset reached.
-    fn walk(&mut self, now: Now, next: Offset, bytes: &[u8]) -> Offset {
+    fn apply_batches(&mut self, now: Now, next: Offset, bytes: &[u8]) -> Offset {
         let mut end = next;
         for (header, range) in batches(bytes).map_while(Result::ok) {
             if header.base_offset == end {

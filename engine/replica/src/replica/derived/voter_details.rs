@@ -9,7 +9,7 @@ use quorate_storage::LoggedSet;
 use quorate_wire::KRAFT_VERSIONS;
 
 /// Maximum number of voters whose details are kept. The oldest entries are evicted first.
-const KNOWN_MAX: usize = 1000;
+const TRACKED_VOTERS_MAX: usize = 1000;
 
 /// The listeners and supported versions of known voters, and the cluster id.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(crate) struct VoterDetails {
 }
 
 impl VoterDetails {
-    pub(super) fn note(&mut self, set: &LoggedSet) {
+    pub(super) fn apply_voter_set(&mut self, set: &LoggedSet) {
         self.note_voters(&set.voters.voters);
         if let Some(id) = &set.voters.cluster_id {
             (self.cluster_id, self.cluster_at) = (Some(id.clone()), Some(set.offset));
@@ -36,7 +36,7 @@ impl VoterDetails {
             .retain(|old| voters.iter().all(|new| new.key != old.key));
         self.known.extend_from_slice(voters);
         self.known
-            .drain(..self.known.len().saturating_sub(KNOWN_MAX));
+            .drain(..self.known.len().saturating_sub(TRACKED_VOTERS_MAX));
     }
 
     /// Returns the cluster id if the record that contains it is committed.

@@ -5,7 +5,7 @@ use quorate_format::{BATCH_HEADER_BYTES, MARK_BYTES, crc32c};
 /// The position of the CRC in a batch.
 const CRC_AT: usize = 17;
 /// The position of the first byte that a batch's CRC covers.
-const CHECKED_FROM: usize = 21;
+const CRC_START: usize = 21;
 
 /// Recomputes the CRC of each batch, stopping at the first batch with an invalid length.
 pub(crate) fn fix_batch_crcs(bytes: &mut [u8]) {
@@ -17,8 +17,8 @@ pub(crate) fn fix_batch_crcs(bytes: &mut [u8]) {
         if size < BATCH_HEADER_BYTES || end > bytes.len() {
             return;
         }
-        let crc = crc32c(&bytes[at + CHECKED_FROM..end]);
-        bytes[at + CRC_AT..at + CHECKED_FROM].copy_from_slice(&crc.to_be_bytes());
+        let crc = crc32c(&bytes[at + CRC_START..end]);
+        bytes[at + CRC_AT..at + CRC_START].copy_from_slice(&crc.to_be_bytes());
         at = end;
     }
 }

@@ -18,13 +18,13 @@ use std::sync::OnceLock;
 const HOST: &str = "localhost";
 
 /// The server and client TLS configurations, shared by all inputs.
-struct Ends {
+struct TlsConfigs {
     gate: Gate,
     client: ClientSecurity,
 }
 
-fn ends() -> &'static Ends {
-    static ENDS: OnceLock<Ends> = OnceLock::new();
+fn ends() -> &'static TlsConfigs {
+    static ENDS: OnceLock<TlsConfigs> = OnceLock::new();
     ENDS.get_or_init(|| {
         let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).expect("a certificate");
         let certificate = made.cert.pem();
@@ -59,7 +59,7 @@ fn ends() -> &'static Ends {
             takes_plain_peers: false,
         };
         let guard = Guard::load(settings, Problems::default(), None).expect("a certificate");
-        Ends {
+        TlsConfigs {
             gate: guard.gates(ListenerKind::Client).remove(0),
             client: client.expect("a certificate"),
         }

@@ -1,7 +1,7 @@
 //! Fuzzes the gRPC and JSON framing, the commands and the store serialization of `quorate-etcd`.
 
 use bytes::Bytes;
-use quorate_etcd::api::checks::{check, check_shape};
+use quorate_etcd::api::checks::{check, check_txn_size};
 use quorate_etcd::api::framing::{Format, Framer};
 use quorate_etcd::api::messages::WatchRequest;
 use quorate_etcd::api::reply::Reply;
@@ -11,7 +11,7 @@ use quorate_etcd::state::watches::{Progress, Watches};
 
 /// Feeds `data` to a framer in chunks of `size` bytes, and returns the messages before the first
 /// error.
-fn cut(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
+fn frame_in_chunks(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
     let (mut framer, mut all) = (Framer::new(format, 4096), Vec::new());
     let _ = data.chunks(size).try_for_each(|piece| {
         framer.push(piece);
@@ -26,12 +26,12 @@ fn cut(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
 pub fn etcd(data: &[u8]) {
     let _ = load(&mut &*data);
     for format in [Format::Grpc, Format::Json] {
-        let messages = cut(format, data, usize::MAX);
-        assert_eq!(messages, cut(format, data, 3));
+        let messages = frame_in_chunks(format, data, usize::MAX);
+        assert_eq!(messages, frame_in_chunks(format, data, 3));
         let (mut store, mut watches) = (Store::default(), Watches::default());
         let (stream, _) = watches.open();
         for message in messages {
-            let _ = check_shape(&message);
+            let _ = check_txn_size(&message);
             if let Ok(WatchRequest {
                 create_request: Some(watch),
                 ..
@@ -74,7 +74,7 @@ pub fn etcd_seeds() -> Vec<Vec<u8>> {
         {"request_range":{"key":"AA","range_end":"AA","revision":2,"sort_target":"VALUE"}}]}}
         {"revoke":{"ID":1}} {"compact":{"revision":4}} {"put":{"key":"YQ"}}"#;
     let (mut store, mut grpc, mut saved) = (Store::default(), Vec::new(), Vec::new());
-    for message in cut(Format::Json, json, usize::MAX) {
+    for message in frame_in_chunks(Format::Json, json, usize::MAX) {
         let command = Command {
             quota: 1 << 20,
             ..Format::Json.decode(message).expect("a command")

@@ -73,7 +73,7 @@ pub(crate) fn requests_over(
     for piece in pieces(stream, cuts) {
         let taken = channel.received(piece, &mut connection);
         assert_eq!(taken, Ok(()), "the sender is honest");
-        end = hear(&mut connection, &mut heard);
+        end = handle_requests(&mut connection, &mut heard);
         if let Some(output) = connection.take_output() {
             said.extend_from_slice(&output);
             connection.recycle(output);
@@ -87,7 +87,7 @@ pub(crate) fn requests_over(
 }
 
 /// Handles all complete requests. Returns the error if the connection must be closed.
-fn hear(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> {
+fn handle_requests(connection: &mut Connection, heard: &mut Vec<String>) -> Option<String> {
     loop {
         match connection.next_request() {
             Ok(Some(inbound)) => answer(connection, inbound, heard),

@@ -17,7 +17,7 @@ pub(crate) fn choose_api(source: &mut Source<'_>) -> (ListenerKind, ApiKey, i16)
 }
 
 /// The APIs that were added after the corpus was created, grouped in order of addition.
-const LATER: [&[ApiKey]; 2] = [
+const LATER_APIS: [&[ApiKey]; 2] = [
     &[
         ApiKey::OffsetCommit,
         ApiKey::OffsetFetch,
@@ -57,7 +57,7 @@ const LOGIN: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
 #[must_use]
 pub fn apis(kind: ListenerKind) -> Vec<ServedApi> {
     let mut apis = kind.apis().to_vec();
-    apis.sort_by_key(|(api, _)| LATER.iter().position(|step| step.contains(api)));
+    apis.sort_by_key(|(api, _)| LATER_APIS.iter().position(|step| step.contains(api)));
     apis
 }
 

@@ -78,7 +78,7 @@ fn stopped_log() -> SimDisk {
     append_some(&mut log.writer, 4);
     let producers = log.producers.snapshot(log.writer.appended_end());
     log.writer.close(Some(producers));
-    settle(&mut log.writer);
+    run_until_idle(&mut log.writer);
     disk
 }
 
@@ -100,12 +100,12 @@ fn append_some(writer: &mut LogWriter<SimDisk>, epoch: i32) {
             end_offset: meta.end_offset,
             epoch: meta.epoch,
         });
-        settle(writer);
+        run_until_idle(writer);
     }
 }
 
 /// Runs the writer's I/O until none is pending.
-fn settle(writer: &mut LogWriter<SimDisk>) {
+fn run_until_idle(writer: &mut LogWriter<SimDisk>) {
     while let Some(io) = writer.poll() {
         let done = match io {
             Io::Group(group) => {

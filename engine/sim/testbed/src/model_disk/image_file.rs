@@ -18,7 +18,7 @@ pub(super) const IMAGE_NAME: &str = "image";
 const IMAGE: INodeNo = INodeNo(2);
 
 /// How long the kernel may cache file attributes, which never change.
-const VALID_FOR: Duration = Duration::from_secs(86_400);
+const ATTRIBUTE_TTL: Duration = Duration::from_secs(86_400);
 
 /// The limit on concurrent FUSE requests, which matches a loop device's queue depth.
 const IN_FLIGHT_MAX: u16 = 128;
@@ -76,13 +76,13 @@ impl Filesystem for ImageFile {
 
     fn lookup(&self, _: &Request, _: INodeNo, name: &OsStr, reply: ReplyEntry) {
         match name == IMAGE_NAME {
-            true => reply.entry(&VALID_FOR, &self.attributes(IMAGE), Generation(0)),
+            true => reply.entry(&ATTRIBUTE_TTL, &self.attributes(IMAGE), Generation(0)),
             false => reply.error(Errno::ENOENT),
         }
     }
 
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        reply.attr(&VALID_FOR, &self.attributes(ino));
+        reply.attr(&ATTRIBUTE_TTL, &self.attributes(ino));
     }
 
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {

@@ -21,7 +21,7 @@ pub struct DiskCounts {
 }
 
 /// The undo record of a write that has not been flushed yet.
-struct Cached {
+struct UnflushedWrite {
     /// The zero-based sequence number of the write.
     number: u64,
     position: usize,
@@ -33,7 +33,7 @@ pub(super) struct Medium {
     bytes: Vec<u8>,
     has_cache: bool,
     /// The unflushed writes, oldest first.
-    cache: VecDeque<Cached>,
+    cache: VecDeque<UnflushedWrite>,
     pub(super) ignores_flushes: bool,
     /// The number of power cuts so far.
     pub(super) cuts: u64,
@@ -64,7 +64,7 @@ impl Medium {
         assert!((position | data.len()).is_multiple_of(SECTOR_BYTES));
         let place = &mut self.bytes[position..position + data.len()];
         if self.has_cache {
-            self.cache.push_back(Cached {
+            self.cache.push_back(UnflushedWrite {
                 number: self.counts.writes,
                 position,
                 overwritten: place.to_vec(),

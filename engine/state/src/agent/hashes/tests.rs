@@ -105,9 +105,12 @@ fn copies_do_not_end_an_alarm_but_the_operator_does() {
         );
         assert_eq!(hashes.differs_at, Some(Offset(10)));
     }
-    hashes.dismiss();
+    hashes.dismiss_alarm();
     check(&mut hashes, 50, "x", &[copy(50, "x"), voter(15, 50, "x")]);
-    assert_eq!((hashes.differs_at, hashes.agreed), (None, Offset(50)));
+    assert_eq!(
+        (hashes.differs_at, hashes.last_agreed_offset),
+        (None, Offset(50))
+    );
 }
 
 #[test]

@@ -26,7 +26,7 @@ impl Guard {
         if node == self.settings.node_id {
             return self.own_listeners();
         }
-        self.seen()
+        self.observations()
             .addresses
             .get(&node)
             .cloned()
@@ -38,7 +38,7 @@ impl Guard {
     /// An existing entry is replaced only if `knows_best` is set. Set it when the information comes
     /// from `node` itself or from the leader.
     pub fn learn(&self, node: NodeId, listeners: &[LeaderEndpoint], knows_best: bool) {
-        let addresses = &mut self.seen().addresses;
+        let addresses = &mut self.observations().addresses;
         if !listeners.is_empty() && (knows_best || !addresses.contains_key(&node)) {
             addresses.insert(node, listeners.to_vec());
         }
@@ -47,7 +47,9 @@ impl Guard {
     /// Stores the client listeners that a node reported for itself, even if the list is empty.
     #[doc(hidden)]
     pub fn replace_listeners(&self, node: NodeId, listeners: &[LeaderEndpoint]) {
-        self.seen().addresses.insert(node, listeners.to_vec());
+        self.observations()
+            .addresses
+            .insert(node, listeners.to_vec());
     }
 
     /// Returns the address of the listener on `node` that has the same name as a local listener.

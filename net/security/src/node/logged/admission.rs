@@ -29,13 +29,13 @@ impl Guard {
         let view = Arc::new(View::of(logged, &self.settings));
         let before = self.view.swap(Arc::clone(&view));
         if view.is_switched() != before.is_switched() {
-            self.review_files();
+            self.update_missing_files();
             // Only warn, because the leader may have a newer rule.
             if let Some(Err(fault)) = view.tables().map(|tables| self.check_node_rights(tables)) {
                 tracing::warn!("{fault}");
             }
         }
-        if let Some(tables) = view.shown().filter(|_| !view.is_unsure)
+        if let Some(tables) = view.tables_for_listing().filter(|_| !view.is_unsure)
             && (before.is_unsure || !before.is_switched())
         {
             tracing::info!(
@@ -49,7 +49,7 @@ impl Guard {
             tracing::warn!("{OPEN_CLUSTER}");
         }
         for (code, name) in [(TOPIC, "topic"), (CLUSTER, "cluster")] {
-            let is_new = view.keeps_closed(code) && !before.keeps_closed(code);
+            let is_new = view.denies_by_default(code) && !before.denies_by_default(code);
             if is_new && self.settings.allows_without_rule {
                 tracing::warn!(
                     "the last ACL for the {name} was removed. Removing an ACL never grants a \
@@ -143,7 +143,7 @@ impl Guard {
         let Some(tables) = view.newest().filter(|_| since.is_some()) else {
             return false;
         };
-        tables.since(name) != since && state.local.passwords(tables, name).is_none()
+        tables.user_created_offset(name) != since && state.local.passwords(tables, name).is_none()
     }
 
     /// Returns the current permissions of a client that authenticated earlier, possibly on another
@@ -223,7 +223,8 @@ impl Passwords for Logins {
         if let Some(own) = self.state.local.passwords(newest, name) {
             return own.get(&hash).cloned();
         }
-        let is_committed = (self.view.shown()).is_some_and(|shown| shown.has_password(name, hash));
+        let is_committed =
+            (self.view.tables_for_listing()).is_some_and(|shown| shown.has_password(name, hash));
         newest.credential(name, hash).filter(|_| is_committed)
     }
 
@@ -238,7 +239,9 @@ impl Passwords for Logins {
 
     fn since(&self, name: &str) -> i64 {
         let newest = self.view.newest();
-        newest.and_then(|tables| tables.since(name)).unwrap_or(0)
+        newest
+            .and_then(|tables| tables.user_created_offset(name))
+            .unwrap_or(0)
     }
 
     fn is_unsure(&self) -> bool {

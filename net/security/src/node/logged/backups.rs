@@ -1,7 +1,7 @@
 //! Prepares users and ACL rules for a backup, and summarizes those that a backup contains.
 
 use super::editor::Editor;
-use super::tables::{GUARDED, IN_USE, Tables, WITHHELD};
+use super::tables::{ACCESS_OMITTED_FLAG, HAD_AUTHORIZER_FLAG, IN_USE, Tables};
 use crate::SecurityError;
 use crate::node::protection::Protection;
 use quorate_format::AccessTable;
@@ -36,10 +36,13 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
     let tables = AccessTables::decode(status.tables.as_deref().unwrap_or_default());
     let tables = tables.ok_or_else(|| SecurityError::new("the leader has sent malformed users"))?;
     let mut editor = Editor::of(&tables);
-    editor.forget_changes();
+    editor.clear_change_times();
     editor.set_fact(IN_USE, true);
-    editor.set_fact(GUARDED, status.has_authorizer);
-    editor.set_fact(WITHHELD, status.is_withheld || status.tables.is_none());
+    editor.set_fact(HAD_AUTHORIZER_FLAG, status.has_authorizer);
+    editor.set_fact(
+        ACCESS_OMITTED_FLAG,
+        status.is_withheld || status.tables.is_none(),
+    );
     Ok(Some(editor.tables))
 }
 
@@ -51,7 +54,7 @@ pub fn tables_for_backup(status: &AccessStatus) -> Result<Option<AccessTables>, 
 #[must_use]
 pub fn protection_for_backup(reported: i8, status: &AccessStatus, has_logged_in: bool) -> u8 {
     let mut protection = Protection::from_flags(reported.cast_unsigned());
-    protection.rules |= status.has_authorizer;
+    protection.has_authorizer |= status.has_authorizer;
     protection.client_users |= has_logged_in;
     protection.flags()
 }
@@ -82,8 +85,8 @@ impl SavedAccess {
         let rules = tables.0.entry_count(AccessTable::Rules);
         Self {
             is_in_log: true,
-            is_withheld: tables.has(WITHHELD),
-            is_guarded: tables.has(GUARDED) || rules > 0,
+            is_withheld: tables.has(ACCESS_OMITTED_FLAG),
+            is_guarded: tables.has(HAD_AUTHORIZER_FLAG) || rules > 0,
             users: tables.user_names().map(str::to_owned).collect(),
             rules,
             protection: 0,

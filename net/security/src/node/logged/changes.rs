@@ -11,7 +11,7 @@ use crate::login::scram::{Credential, Hash};
 use crate::login::users::UserChange;
 use crate::node::change::{CLUSTER, TOPIC, is_from_command, password_removal, password_update};
 use crate::node::guard::Guard;
-use crate::node::principal::written_principal;
+use crate::node::principal::format_principal;
 use crate::node::rule_ref::{Filter, GROUP, RuleRef};
 use crate::node::rules::Rule;
 use crate::node::state::check_effect;
@@ -172,9 +172,9 @@ impl Guard {
         let is_log_open = self.settings.allows_without_rule
             && editor
                 .read()
-                .unnamed()
+                .default_permissions()
                 .has(Resource::Topic, Operation::Read)
-            && !(request.creations.iter().filter_map(RuleRef::of_wire))
+            && !(request.creations.iter().filter_map(RuleRef::from_wire))
                 .any(|rule| rule.covers(TOPIC, &self.settings.topic));
         let results = request.creations.iter().map(|wire| {
             let rule = self.check_rule(wire, is_log_open, is_command);
@@ -203,7 +203,7 @@ impl Guard {
         is_log_open: bool,
         is_command: bool,
     ) -> Result<RuleRef<'a>, Refusal> {
-        let rule = RuleRef::of_wire(wire).filter(|rule| !rule.name.is_empty());
+        let rule = RuleRef::from_wire(wire).filter(|rule| !rule.name.is_empty());
         let rule = rule.ok_or_else(|| {
             invalid(
                 "an ACL must apply to the cluster kafka-cluster, or to a topic or a group with a \
@@ -214,7 +214,7 @@ impl Guard {
         if rule.name.contains(char::is_control) {
             return Err(invalid("the name of the resource has a control character"));
         }
-        let needs_quotes = written_principal(rule.principal, true) != rule.principal;
+        let needs_quotes = format_principal(rule.principal, true) != rule.principal;
         if rule.is_deny && needs_quotes && !is_command {
             return Err(invalid(
                 "the name of this user looks like a mistake, so the ACL might deny nothing. If the \
@@ -289,7 +289,8 @@ impl Guard {
     /// The result is empty unless the user is a node, is a super user, or was imported from a file.
     fn passwords_in_files(&self, tables: Tables<'_>, name: &str) -> Vec<Credential> {
         // An imported user may become a super user later.
-        let is_in_files = tables.since(name) == Some(0) || self.is_file_user(tables, name);
+        let is_in_files =
+            tables.user_created_offset(name) == Some(0) || self.is_file_user(tables, name);
         let users = self.state().users();
         let both = |hash| {
             [

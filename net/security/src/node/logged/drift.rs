@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 /// The maximum number of users and ACL rules named in a message about differences between the files
 /// and the log.
-const NAMED_MAX: usize = 5;
+const REPORTED_ENTRIES_MAX: usize = 5;
 
 /// Detects users and ACL rules that differ between a node's files and its log.
 #[derive(Default)]
@@ -38,7 +38,7 @@ pub(in crate::node) struct DriftDetector {
     rules: BTreeSet<Rule>,
     /// A description of how the files differed from the log at the previous check. A difference may
     /// be transient, because the CLI updates the files before the log.
-    found: Option<String>,
+    previous_difference: Option<String>,
 }
 
 fn write_marker(dir: &Path, text: &str) {
@@ -58,10 +58,10 @@ fn entries_of(state: &State) -> Marker {
     let sums = users
         .iter()
         .filter_map(|(name, own)| Some((name.to_owned(), sum_of(|hash| own.get(&hash).cloned())?)));
-    let rules = state.rules().filter(|_| !state.absent.rules);
+    let rules = state.rules().filter(|_| !state.missing_files.rules);
     Marker {
         local: state.local.names().cloned().collect(),
-        users: sums.filter(|_| !state.absent.users).collect(),
+        users: sums.filter(|_| !state.missing_files.users).collect(),
         rules: rules.iter().flat_map(|it| it.rules.clone()).collect(),
     }
 }
@@ -90,12 +90,15 @@ impl DriftDetector {
             if !view.is_switched() && !view.is_unsure {
                 self.imported = Some(state);
             }
-            return self.found.clone().filter(|_| view.is_switched());
+            return self
+                .previous_difference
+                .clone()
+                .filter(|_| view.is_switched());
         };
         let tables = committed.read();
         if (self.state.as_ref()).is_none_or(|last| !Arc::ptr_eq(last, &state)) {
             self.state = Some(Arc::clone(&state));
-            self.take_files(guard, &state, tables);
+            self.find_file_edits(guard, &state, tables);
         }
         // Always check the entries that are in effect from this file, regardless of their age.
         let (local, mut users, mut rules) = (&state.local, self.users.clone(), self.rules.clone());
@@ -112,7 +115,8 @@ impl DriftDetector {
                  change with `quorate user` or `quorate acl`, or undo it in the files"
             )
         });
-        std::mem::replace(&mut self.found, found).filter(|last| self.found.as_ref() == Some(last))
+        std::mem::replace(&mut self.previous_difference, found)
+            .filter(|last| self.previous_difference.as_ref() == Some(last))
     }
 
     /// Describes which of the given users and rules differ between the files and the log.
@@ -135,17 +139,17 @@ impl DriftDetector {
             .filter(|rule| self.files.rules.contains(rule) != tables.has_rule(&(*rule).into()));
         let users = users.map(|name| format!("user {name:?}"));
         let all: Vec<String> = (users.chain(rules.map(|rule| format!("ACL `{rule}`")))).collect();
-        let named = all[..all.len().min(NAMED_MAX)].join(", ");
+        let named = all[..all.len().min(REPORTED_ENTRIES_MAX)].join(", ");
         match all.len() {
             0 => None,
-            1..=NAMED_MAX => Some(named),
-            count => Some(format!("{named} and {} more", count - NAMED_MAX)),
+            1..=REPORTED_ENTRIES_MAX => Some(named),
+            count => Some(format!("{named} and {} more", count - REPORTED_ENTRIES_MAX)),
         }
     }
 
     /// Finds the users and ACL rules that were edited in the files after their import into the log.
     /// Also updates the `quorate-switched` file, which holds the baseline for this comparison.
-    fn take_files(&mut self, guard: &Guard, state: &State, tables: Tables<'_>) {
+    fn find_file_edits(&mut self, guard: &Guard, state: &State, tables: Tables<'_>) {
         self.files = entries_of(state);
         let dir = guard.data_dir.as_deref();
         let stored = self.marker.take().or_else(|| Marker::read(dir?));
@@ -167,7 +171,7 @@ impl DriftDetector {
         });
         self.imported = None;
         marker.local.clone_from(&self.files.local);
-        forget_emptied(&mut marker, &self.files);
+        update_baseline(&mut marker, &self.files);
         let names = marker.users.keys().chain(self.files.users.keys());
         let changed = names.filter(|name| marker.users.get(*name) != self.files.users.get(*name));
         self.users = changed.cloned().collect();
@@ -186,12 +190,12 @@ impl DriftDetector {
 ///
 /// Removing all ordinary users, or all ordinary ACL rules, from a file is allowed once the log
 /// holds them. The update keeps such a removal from being reported as a difference.
-fn forget_emptied(marker: &mut Marker, files: &Marker) {
+fn update_baseline(marker: &mut Marker, files: &Marker) {
     let has_users = |all: &Marker| all.users.keys().any(|name| !files.local.contains(name));
     let has_rules = |all: &Marker| {
         all.rules
             .iter()
-            .any(|it| !RuleRef::from(it).concerns_nodes())
+            .any(|it| !RuleRef::from(it).covers_cluster_action())
     };
     let warn = |what: &str| {
         tracing::warn!(

@@ -1,8 +1,9 @@
 //! Builds the edits of a log record while enforcing the size limits of the access tables.
 
 use super::tables::{
-    ALL_USERS, CHANGED_AT, DECOY, FLAGS, KEPT_CLOSED, LIMITED, LISTS, RETIRED_PASSWORDS,
-    RETIRED_RULES, Tables, hash_key, resource_row, retired_key, rule_key,
+    ALL_USERS, CHANGED_AT, DECOY_CREDENTIALS_ROW, DENY_BY_DEFAULT_ROW, FLAGS, GROUP_RESTRICTED_ROW,
+    RETIRED_PASSWORDS, RETIRED_RULES, SET_NAMES, Tables, hash_key, resource_row, retired_key,
+    rule_key,
 };
 use crate::SecurityError;
 use crate::login::scram::{Credential, Hash};
@@ -110,7 +111,7 @@ impl Editor {
 
     /// Adds `key` to the stored set named `list` if `is_listed` is true, and removes it otherwise.
     fn set_listed(&mut self, list: &[u8], key: &[u8], is_listed: bool) {
-        assert!(LISTS.contains(&list), "the row is not a list");
+        assert!(SET_NAMES.contains(&list), "the row is not a list");
         if key.len() <= ENTRY_BYTES_MAX && self.read().lists(list, key) != is_listed {
             self.set(AccessTable::Facts, list, key, is_listed.then_some(&[]));
         }
@@ -131,7 +132,7 @@ impl Editor {
 
     /// Clears the recorded times of all password changes, in preparation for a backup. After a
     /// restore, these times could invalidate older passwords in the new nodes' users files.
-    pub(super) fn forget_changes(&mut self) {
+    pub(super) fn clear_change_times(&mut self) {
         let row = self.tables.row(AccessTable::Facts, CHANGED_AT).cloned();
         for name in row.iter().flat_map(|row| row.keys()) {
             self.set(AccessTable::Facts, CHANGED_AT, name, None);
@@ -162,13 +163,22 @@ impl Editor {
         let text = credential.to_string();
         check_length("the name of the user", name)?;
         check_length("the credential (salt and hashes)", &text)?;
-        let since = self.read().since(name);
+        let since = self.read().user_created_offset(name);
         let others = self.tables.row_count(AccessTable::Users) - usize::from(since.is_some());
         self.check_capacity("users", others, USERS_MAX)?;
         let key = hash_key(hash);
-        if self.tables.get(AccessTable::Facts, DECOY, &key).is_none() {
+        if self
+            .tables
+            .get(AccessTable::Facts, DECOY_CREDENTIALS_ROW, &key)
+            .is_none()
+        {
             let decoy = credential.decoy(hash).to_string();
-            self.set(AccessTable::Facts, DECOY, &key, Some(decoy.as_bytes()));
+            self.set(
+                AccessTable::Facts,
+                DECOY_CREDENTIALS_ROW,
+                &key,
+                Some(decoy.as_bytes()),
+            );
         }
         self.set_listed(RETIRED_PASSWORDS, credential.salt(), false);
         self.set_credential((name, hash), &text, since.unwrap_or(offset));
@@ -226,10 +236,10 @@ impl Editor {
     /// By default, a principal may use any group that no rule denies. Adding a rule that allows
     /// READ on a group ends this default: the principal may then use only explicitly allowed
     /// groups.
-    fn note_limit(&mut self, rule: &RuleRef<'_>, is_added: bool) {
+    fn update_group_restriction(&mut self, rule: &RuleRef<'_>, is_added: bool) {
         let reads = [Operation::Read, Operation::All].contains(&rule.operation);
         if is_added && rule.resource == GROUP && !rule.is_deny && reads {
-            self.set_listed(LIMITED, rule.principal.as_bytes(), true);
+            self.set_listed(GROUP_RESTRICTED_ROW, rule.principal.as_bytes(), true);
         } else if !is_added {
             self.forget_limit(rule.principal);
         }
@@ -244,11 +254,14 @@ impl Editor {
         let has_rules = |name| self.read().rules_of(name).next().is_some();
         let is_in_use = self.allows_without_rule
             || principal == ALL_USERS
-            || self.read().since(user_name(principal)).is_some()
+            || self
+                .read()
+                .user_created_offset(user_name(principal))
+                .is_some()
             || has_rules(principal)
             || has_rules(ALL_USERS);
         if !is_in_use {
-            self.set_listed(LIMITED, principal.as_bytes(), false);
+            self.set_listed(GROUP_RESTRICTED_ROW, principal.as_bytes(), false);
         }
     }
 
@@ -259,20 +272,20 @@ impl Editor {
         let is_present = self.tables.get(AccessTable::Rules, row, &key).is_some();
         assert_ne!(is_present, is_added, "a no-op would corrupt the rule count");
         self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));
-        if rule.concerns_nodes() {
+        if rule.covers_cluster_action() {
             let takes = rule.is_deny == is_added;
             self.demoted
                 .extend(takes.then(|| rule.principal.to_owned()));
             self.set_listed(RETIRED_RULES, &retired_key(rule), !is_added);
         }
-        self.note_limit(rule, is_added);
+        self.update_group_restriction(rule, is_added);
         if rule.resource == GROUP {
             return;
         }
         let row = resource_row(rule.resource);
         // Otherwise the removal of the last rule would give its user all rights.
         if self.allows_without_rule && !is_added && !rule.is_deny {
-            self.set_listed(KEPT_CLOSED, &row, true);
+            self.set_listed(DENY_BY_DEFAULT_ROW, &row, true);
         }
         let stored = self.tables.get(AccessTable::Resources, &row, &[]);
         let before = stored.and_then(<[u8]>::first_chunk).copied();

@@ -11,7 +11,7 @@
 //!
 //! A production node never runs these checks, because its tables come from records and backups.
 
-use super::tables::{LIMITED, RETIRED_RULES, Tables, resource_row, retired_key};
+use super::tables::{GROUP_RESTRICTED_ROW, RETIRED_RULES, Tables, resource_row, retired_key};
 use crate::login::scram::Hash;
 use crate::node::change::{CLUSTER, TOPIC};
 use crate::node::guard::Guard;
@@ -67,7 +67,11 @@ impl Tables<'_> {
             assert_eq!(credentials, row.len(), "{name} has a malformed credential");
             for value in row.values() {
                 let since = value.first_chunk().copied().map(i64::from_be_bytes);
-                assert_eq!(since, self.since(name), "{name} has two creation offsets");
+                assert_eq!(
+                    since,
+                    self.user_created_offset(name),
+                    "{name} has two creation offsets"
+                );
             }
         }
     }
@@ -81,7 +85,7 @@ impl Tables<'_> {
             assert!(!is_retired, "`{rule}` is both active and retired");
             let reads = [Operation::Read, Operation::All].contains(&rule.operation);
             if rule.resource == GROUP && !rule.is_deny && reads {
-                let is_limited = self.lists(LIMITED, rule.principal.as_bytes());
+                let is_limited = self.lists(GROUP_RESTRICTED_ROW, rule.principal.as_bytes());
                 assert!(is_limited, "`{rule}` does not restrict its principal");
             }
         }

@@ -9,7 +9,8 @@
 //! set before the import, or before the last change to its user in the log.
 
 use super::tables::{
-    ALL_USERS, RETIRED_PASSWORDS, RETIRED_RULES, Tables, gives_node_right, names_of, retired_key,
+    ALL_USERS, RETIRED_PASSWORDS, RETIRED_RULES, Tables, allows_cluster_action, names_of,
+    retired_key,
 };
 use crate::login::scram::{Credential, Hash};
 use crate::login::users::Users;
@@ -44,7 +45,7 @@ impl Local {
     ) -> Self {
         let rules = rules
             .iter()
-            .filter(|it| RuleRef::from(*it).concerns_nodes());
+            .filter(|it| RuleRef::from(*it).covers_cluster_action());
         let nodes = rules.clone().filter(|rule| !rule.is_deny);
         let principals = nodes.map(|rule| &rule.principal).chain(super_users);
         let principals = principals.filter(|name| *name != ALL_USERS);
@@ -102,7 +103,7 @@ impl Local {
         let own = own.filter(|rule| rule.is_for(principal, host));
         let own = own.filter(|rule| !has_switched || !at_switch.contains(*rule));
         let logged = Tables(tables).rules_for(principal, host);
-        gives_node_right(own.map(RuleRef::from).chain(logged))
+        allows_cluster_action(own.map(RuleRef::from).chain(logged))
     }
 }
 

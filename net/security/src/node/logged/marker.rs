@@ -32,7 +32,7 @@ pub(super) fn has_marker(dir: &Path) -> bool {
 
 /// Returns the rules that allowed CLUSTER_ACTION in this node's ACL file when ACL rules moved to
 /// the log. Returns `None` if `dir` has no record of that migration.
-pub(in crate::node) fn rules_at_switch(dir: &Path) -> Option<BTreeSet<Rule>> {
+pub(in crate::node) fn rules_at_import(dir: &Path) -> Option<BTreeSet<Rule>> {
     has_marker(dir).then(|| Marker::read(dir).unwrap_or_default().node_rules())
 }
 
@@ -76,7 +76,10 @@ impl Marker {
 ///
 /// A node ignores most file changes once its log stores the users and rules. `dir` is the node's
 /// data directory.
-pub(in crate::node) fn check_file_counts(dir: &Path, change: &Change) -> Result<(), SecurityError> {
+pub(in crate::node) fn check_file_is_in_effect(
+    dir: &Path,
+    change: &Change,
+) -> Result<(), SecurityError> {
     let Some(marker) = Marker::read(dir) else {
         return Ok(());
     };

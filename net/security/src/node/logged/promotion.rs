@@ -1,6 +1,6 @@
 //! Tells the leader what other voters need in order to admit a node that is to become a voter.
 
-use super::tables::{Tables, gives_node_right};
+use super::tables::{Tables, allows_cluster_action};
 use crate::node::guard::Guard;
 use quorate_raft::NodeId;
 
@@ -66,8 +66,8 @@ impl Guard {
         }
         let name = principal.name.strip_prefix("User:").unwrap_or_default();
         let lacks_entry = |tables: Tables<'_>| {
-            (needs_rule && !gives_node_right(tables.rules_for(&principal, host)))
-                || (self.nodes_log_in() && tables.since(name).is_none())
+            (needs_rule && !allows_cluster_action(tables.rules_for(&principal, host)))
+                || (self.nodes_log_in() && tables.user_created_offset(name).is_none())
         };
         match needs_rule {
             _ if view.newest().is_some_and(lacks_entry) => AdmittedBy::OwnFiles,

@@ -3,7 +3,7 @@
 
 use super::admission::UNSURE;
 use super::lists::Listed;
-use super::tables::{Tables, WITHHELD};
+use super::tables::{ACCESS_OMITTED_FLAG, Tables};
 use super::view::View;
 use crate::SecurityError;
 use crate::node::change::is_from_command;
@@ -51,13 +51,13 @@ fn list(tables: Tables<'_>, request: &ApiRequest) -> ApiResponse {
 }
 
 /// Schedules `make` on the worker thread. Returns a fallback "busy" response and the pending job.
-fn later(
+fn run_on_worker(
     (request, version): (&ApiRequest, i16),
     view: Arc<View>,
     make: impl FnOnce(Tables<'_>) -> ApiResponse + Send + 'static,
 ) -> Option<(ApiResponse, Option<Pending>)> {
     let busy = with_error(request, version, ErrorCode::REQUEST_TIMED_OUT, BUSY)?;
-    let work = move || make(view.shown().expect("the quorum has switched"));
+    let work = move || make(view.tables_for_listing().expect("the quorum has switched"));
     Some((busy, Some(Pending::List(Listed::by(version, work)))))
 }
 
@@ -86,10 +86,10 @@ impl Guard {
                 self.status((request, version), one, may_copy)
             }
             ApiRequest::DescribeUserScramCredentials(one) if one.wants_files => by_files(),
-            _ if view.shown().is_none() => by_files(),
+            _ if view.tables_for_listing().is_none() => by_files(),
             _ if is_list(request) => {
                 let asked = request.clone();
-                later((request, version), view, move |tables| list(tables, &asked))
+                run_on_worker((request, version), view, move |tables| list(tables, &asked))
             }
             _ => Some((self.refuse_change(request, sender)?, None)),
         }
@@ -170,7 +170,7 @@ impl Guard {
         may_copy: bool,
     ) -> Option<(ApiResponse, Option<Pending>)> {
         let view = self.view.load_full();
-        let shown = view.shown();
+        let shown = view.tables_for_listing();
         let gives_tables = asked.wants_tables && shown.is_some();
         let refusal = match (view.is_unsure, may_copy) {
             (true, _) => Some((ErrorCode::NOT_CONTROLLER, UNSURE)),
@@ -180,14 +180,14 @@ impl Guard {
         if let Some((code, text)) = refusal.filter(|_| gives_tables) {
             return Some((with_error(request, 0, code, text)?, None));
         }
-        let obstacle = match shown.is_none_or(|tables| tables.has(WITHHELD)) {
+        let obstacle = match shown.is_none_or(|tables| tables.has(ACCESS_OMITTED_FLAG)) {
             _ if !asked.wants_obstacle => None,
             true => self.check_switch().err().map(|error| error.to_string()),
             false => self.load_fault(),
         };
         let status = AccessStatus {
             is_in_log: shown.is_some(),
-            is_withheld: shown.is_some_and(|tables| tables.has(WITHHELD)),
+            is_withheld: shown.is_some_and(|tables| tables.has(ACCESS_OMITTED_FLAG)),
             has_authorizer: self.settings.rules_file.is_some(),
             checksum: self.switch_checksum(),
             obstacle,
@@ -202,7 +202,7 @@ impl Guard {
         if !gives_tables {
             return Some((with_status(status), None));
         }
-        later((request, version), view, move |tables| {
+        run_on_worker((request, version), view, move |tables| {
             let tables = Some(tables.0.encode().into());
             with_status(AccessStatus { tables, ..status })
         })

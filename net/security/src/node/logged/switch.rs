@@ -1,7 +1,7 @@
 //! Imports users and ACL rules from files into the log, after checking that it is safe to do so.
 
 use super::editor::{Editor, check_files_fit};
-use super::tables::{IN_USE, Tables, WITHHELD};
+use super::tables::{ACCESS_OMITTED_FLAG, IN_USE, Tables};
 use crate::SecurityError;
 use crate::node::guard::Guard;
 use crate::node::rule_ref::RuleRef;
@@ -40,7 +40,7 @@ impl Guard {
             ));
         }
         check_files_fit(&state.users(), state.rules().map_or(&[], |all| &all.rules))?;
-        match self.file_fault() {
+        match self.reload_error() {
             Some(fault) => Err(SecurityError::new(fault)),
             None => self.check_node_rights(&AccessTables::default()),
         }
@@ -48,8 +48,14 @@ impl Guard {
 
     /// Checks that this node and all known voters would have CLUSTER_ACTION under `tables`.
     pub(super) fn check_node_rights(&self, tables: &AccessTables) -> Result<(), SecurityError> {
-        let (known, logged) = (&self.known_voters(), Some(tables));
-        (self.state()).check_node_rights(&self.settings, Voters { known, logged })
+        let (known, logged_access) = (&self.known_voters(), Some(tables));
+        (self.state()).check_node_rights(
+            &self.settings,
+            Voters {
+                known,
+                logged_access,
+            },
+        )
     }
 
     /// Returns whether `tables` already holds the users and ACL rules, so that no import is
@@ -57,7 +63,7 @@ impl Guard {
     #[doc(hidden)]
     #[must_use]
     pub fn is_imported(tables: &AccessTables) -> bool {
-        Tables(tables).has(IN_USE) && !Tables(tables).has(WITHHELD)
+        Tables(tables).has(IN_USE) && !Tables(tables).has(ACCESS_OMITTED_FLAG)
     }
 
     /// Starts importing the files into the log. `switch_ms` is the current Unix time, or `None` for
@@ -118,7 +124,7 @@ impl Import {
             if editor.edits.len() >= RECORD_BYTES {
                 return Ok(editor.edits);
             }
-            if editor.read().since(name).is_none() {
+            if editor.read().user_created_offset(name).is_none() {
                 for (hash, credential) in credentials {
                     editor.set_password((name, *hash), credential, 0)?;
                 }
@@ -136,7 +142,7 @@ impl Import {
         if let Some(switch_ms) = self.switch_ms {
             editor.note_change("", switch_ms);
         }
-        editor.set_fact(WITHHELD, false);
+        editor.set_fact(ACCESS_OMITTED_FLAG, false);
         editor.set_fact(IN_USE, true);
         Ok(editor.edits)
     }

@@ -5,7 +5,7 @@
 //!
 //! | table | row | key | value |
 //! |---|---|---|---|
-//! | users | name | mechanism code | 8 bytes [`Tables::since`], the credential as text |
+//! | users | name | mechanism code | 8 bytes [`Tables::user_created_offset`], credential text |
 //! | rules | principal | resource, pattern, deny, operation, host length, host, name | |
 //! | resources | resource type (cluster or topic) | | 4 bytes: the number of such rules |
 //! | facts | one of the constants below | depends on the row | depends on the row |
@@ -24,12 +24,12 @@ use std::net::IpAddr;
 /// effect.
 pub(in crate::node) const IN_USE: &[u8] = b"in use";
 /// The flag for a log restored from a backup that omitted users and ACL rules.
-pub(super) const WITHHELD: &[u8] = b"withheld";
+pub(super) const ACCESS_OMITTED_FLAG: &[u8] = b"withheld";
 /// The flag for a backup taken from a quorum with an authorizer.
-pub(super) const GUARDED: &[u8] = b"guarded";
+pub(super) const HAD_AUTHORIZER_FLAG: &[u8] = b"guarded";
 /// The name of the table row that holds one fake credential per SCRAM mechanism. Login challenges
 /// for unknown users are derived from it, so that they look like those for real users.
-pub(super) const DECOY: &[u8] = b"decoy";
+pub(super) const DECOY_CREDENTIALS_ROW: &[u8] = b"decoy";
 
 /// The name of the table row that lists revoked passwords by their salts. A node ignores these
 /// passwords if its users file still has them.
@@ -47,20 +47,25 @@ pub(super) const CHANGED_AT: &[u8] = b"changed at";
 
 /// The name of the table row that lists the principals that may use only explicitly allowed
 /// consumer groups.
-pub(super) const LIMITED: &[u8] = b"limited to groups";
+pub(super) const GROUP_RESTRICTED_ROW: &[u8] = b"limited to groups";
 
 /// The name of the table row that lists the resource types to which
 /// `allow.everyone.if.no.acl.found` no longer applies. This keeps the removal of the last ACL rule
 /// from opening a resource to everyone. The keys come from [`resource_row`].
-pub(super) const KEPT_CLOSED: &[u8] = b"kept closed";
+pub(super) const DENY_BY_DEFAULT_ROW: &[u8] = b"kept closed";
 
 /// The names of the boolean flags stored in [`AccessTable::Facts`]. A flag is set if its row
 /// exists.
-pub(super) const FLAGS: [&[u8]; 3] = [IN_USE, WITHHELD, GUARDED];
+pub(super) const FLAGS: [&[u8]; 3] = [IN_USE, ACCESS_OMITTED_FLAG, HAD_AUTHORIZER_FLAG];
 
 /// The names of the sets stored in [`AccessTable::Facts`]. Each set is a row whose keys are the
 /// members.
-pub(super) const LISTS: [&[u8]; 4] = [RETIRED_PASSWORDS, RETIRED_RULES, LIMITED, KEPT_CLOSED];
+pub(super) const SET_NAMES: [&[u8]; 4] = [
+    RETIRED_PASSWORDS,
+    RETIRED_RULES,
+    GROUP_RESTRICTED_ROW,
+    DENY_BY_DEFAULT_ROW,
+];
 
 /// The wildcard principal, which matches all users.
 pub(super) const ALL_USERS: &str = "User:*";
@@ -127,8 +132,8 @@ fn rules_in<'a>(principal: &'a str, row: &'a AccessRow) -> impl Iterator<Item = 
 }
 
 /// Returns whether at least one rule allows CLUSTER_ACTION and none denies it.
-pub(super) fn gives_node_right<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> bool {
-    let rules = rules.filter(RuleRef::concerns_nodes);
+pub(super) fn allows_cluster_action<'a>(rules: impl Iterator<Item = RuleRef<'a>>) -> bool {
+    let rules = rules.filter(RuleRef::covers_cluster_action);
     let denied = rules
         .map(|rule| rule.is_deny)
         .reduce(|one, next| one | next);
@@ -169,13 +174,15 @@ impl<'a> Tables<'a> {
     }
 
     pub(super) fn decoy(self, hash: Hash) -> Option<Credential> {
-        let text = self.0.get(AccessTable::Facts, DECOY, &hash_key(hash))?;
+        let text = self
+            .0
+            .get(AccessTable::Facts, DECOY_CREDENTIALS_ROW, &hash_key(hash))?;
         Credential::parse(str::from_utf8(text).ok()?)
     }
 
     /// Returns the log offset at which the user was created, or 0 if the user was imported from a
     /// file. A deleted and recreated user gets a new offset.
-    pub(super) fn since(self, name: &str) -> Option<i64> {
+    pub(super) fn user_created_offset(self, name: &str) -> Option<i64> {
         let row = self.0.row(AccessTable::Users, name.as_bytes())?;
         Some(i64::from_be_bytes(*row.values().next()?.first_chunk()?))
     }
@@ -233,7 +240,7 @@ impl<'a> Tables<'a> {
 
     /// Returns whether any rule exists for this resource type. Topic names are ignored, so that
     /// renaming the log's topic cannot open it to everyone.
-    fn is_named(self, resource: i8) -> bool {
+    fn has_rule_for(self, resource: i8) -> bool {
         assert!(
             matches!(resource, CLUSTER | TOPIC),
             "only cluster and topic rules are counted"
@@ -242,16 +249,16 @@ impl<'a> Tables<'a> {
     }
 
     /// Returns whether this resource type has no rules left but still denies access by default.
-    pub(super) fn is_kept_closed(self, resource: i8) -> bool {
-        self.lists(KEPT_CLOSED, &resource_row(resource)) && !self.is_named(resource)
+    pub(super) fn denies_by_default(self, resource: i8) -> bool {
+        self.lists(DENY_BY_DEFAULT_ROW, &resource_row(resource)) && !self.has_rule_for(resource)
     }
 
     /// Returns the permissions that `allow.everyone.if.no.acl.found` would grant on resources
     /// without rules.
-    pub(super) fn unnamed(self) -> Rights {
-        let of = |code, resource| match self.is_named(code)
-            || self.is_kept_closed(code)
-            || self.has(WITHHELD)
+    pub(super) fn default_permissions(self) -> Rights {
+        let of = |code, resource| match self.has_rule_for(code)
+            || self.denies_by_default(code)
+            || self.has(ACCESS_OMITTED_FLAG)
         {
             true => Rights::default(),
             false => Rights::of(resource, Operation::All),
@@ -282,14 +289,15 @@ impl<'a> Tables<'a> {
     /// Returns whether a principal may perform `operation` on a consumer group.
     ///
     /// A matching deny rule always wins. An allow rule is required only for the principals listed
-    /// in [`LIMITED`].
+    /// in [`GROUP_RESTRICTED_ROW`].
     pub(super) fn allows_group(
         self,
         (principal, host): (&'a Principal, IpAddr),
         group: &str,
         operation: Operation,
     ) -> bool {
-        let is_limited = names_of(principal).any(|name| self.lists(LIMITED, name.as_bytes()));
+        let is_limited =
+            names_of(principal).any(|name| self.lists(GROUP_RESTRICTED_ROW, name.as_bytes()));
         let mut is_allowed = false;
         let rules = self.rules_for(principal, host);
         for rule in rules.filter(|rule| rule.resource == GROUP) {

@@ -51,7 +51,7 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
             allows_without_rule: below(2) == 0,
             topic: "log".to_owned(),
         };
-        let of_all = Some(editor.read().unnamed()).filter(|_| file.allows_without_rule);
+        let of_all = Some(editor.read().default_permissions()).filter(|_| file.allows_without_rule);
         let topics = || {
             in_file
                 .iter()
@@ -90,7 +90,7 @@ fn password_of_a_file_counts_only_if_it_is_newer_than_the_log() {
     editor.note_change("root", 200);
     editor.note_change("other", 300);
     assert!(!counts("# set at 101: root", &editor) && counts("# set at 201: root", &editor));
-    editor.forget_changes();
+    editor.clear_change_times();
     assert!(counts("", &editor));
 }
 
@@ -104,7 +104,7 @@ fn removal_of_one_password_ends_the_logins_of_its_user() {
     }
     editor.remove_password(("ann", Hash::Sha256), 9);
     editor.read().check_invariants();
-    assert_eq!(editor.read().since("ann"), Some(9));
+    assert_eq!(editor.read().user_created_offset("ann"), Some(9));
     assert!(editor.read().credential("ann", Hash::Sha512).is_some());
 }
 
@@ -153,7 +153,10 @@ fn only_the_removal_of_a_deny_rule_opens_a_resource_again() {
                 editor.remove_rule(&rule.into());
                 editor.read().check_invariants();
             }
-            let is_open = editor.read().unnamed().has(resource, Operation::Describe);
+            let is_open = editor
+                .read()
+                .default_permissions()
+                .has(resource, Operation::Describe);
             assert_eq!(is_open, opens, "{effects} on the {name}");
         }
     }

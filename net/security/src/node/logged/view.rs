@@ -80,7 +80,7 @@ impl View {
         let version = |tables: &Option<Arc<AccessTables>>| {
             let tables = tables.clone()?;
             let of_all = match settings.allows_without_rule {
-                true => Tables(&tables).unnamed(),
+                true => Tables(&tables).default_permissions(),
                 false => Rights::default(),
             };
             Some(Version { tables, of_all })
@@ -110,8 +110,8 @@ impl View {
     }
 
     /// Returns whether a resource type has no rules left but still denies access by default.
-    pub(super) fn keeps_closed(&self, resource: i8) -> bool {
-        (self.committed.as_ref()).is_some_and(|version| version.read().is_kept_closed(resource))
+    pub(super) fn denies_by_default(&self, resource: i8) -> bool {
+        (self.committed.as_ref()).is_some_and(|version| version.read().denies_by_default(resource))
     }
 
     pub(super) fn newest(&self) -> Option<Tables<'_>> {
@@ -120,7 +120,7 @@ impl View {
 
     /// Returns the users and ACL rules to use in listings and backups. This is the committed
     /// version if it is known, and otherwise the newest.
-    pub(super) fn shown(&self) -> Option<Tables<'_>> {
+    pub(super) fn tables_for_listing(&self) -> Option<Tables<'_>> {
         self.committed.as_ref().map(Version::read).or(self.newest())
     }
 }

@@ -41,7 +41,7 @@ impl Guard {
             LockoutStatus::Open | LockoutStatus::Unsure => return None,
             LockoutStatus::Locked(files, voter) => (files, voter),
             LockoutStatus::Unauthenticated(_) => {
-                return Some(self.check_demanded().err()?.to_string());
+                return Some(self.check_required_authentication().err()?.to_string());
             }
             LockoutStatus::Unguarded(voter) => {
                 return Some(format!(
@@ -65,12 +65,12 @@ impl Guard {
     }
 
     /// Fails if this node has started with less authentication than a voter requires.
-    pub(in crate::node) fn check_demanded(&self) -> Result<(), SecurityError> {
-        let seen = self.seen();
+    pub(in crate::node) fn check_required_authentication(&self) -> Result<(), SecurityError> {
+        let seen = self.observations();
         match seen.lockout_status {
             // Refusing clients does not suffice if the controller listener admits anyone.
             LockoutStatus::Unauthenticated(voter) | LockoutStatus::Unguarded(voter) => seen
-                .demanded
+                .unmet_authentication
                 .check(&self.settings, &format!("node {voter} requires")),
             _ => Ok(()),
         }
@@ -79,15 +79,15 @@ impl Guard {
     /// Records the protection for whose lack this node is locked, because the node replicates
     /// records that it must not serve after a restart either. The write blocks, but a locked node
     /// never leads.
-    fn record_demanded(&self, seen: &Observations) {
-        let rules = match seen.lockout_status {
+    fn record_required_protection(&self, seen: &Observations) {
+        let has_authorizer = match seen.lockout_status {
             LockoutStatus::Unguarded(_) => true,
             LockoutStatus::Unauthenticated(_) => false,
             _ => return,
         };
         let demanded = Protection {
-            rules,
-            ..seen.demanded
+            has_authorizer,
+            ..seen.unmet_authentication
         };
         if let Some(dir) = &self.data_dir
             && let Err(error) = demanded.add_to_record(&self.settings, dir)
@@ -105,26 +105,26 @@ impl Guard {
     }
 
     pub(in crate::node) fn lockout_status(&self) -> LockoutStatus {
-        self.seen().lockout_status
+        self.observations().lockout_status
     }
 
     /// Returns the security files that this node has ever loaded.
     pub(crate) fn loaded_files(&self) -> FileSet {
-        self.seen().missing.loaded
+        self.observations().missing.loaded
     }
 
     /// Returns the flags that tell peers which security files have entries and which access
     /// control is configured.
     #[doc(hidden)]
     pub fn reported_files(&self) -> i8 {
-        let filled = Some(self.state().filled()).filter(|_| !self.is_switched());
+        let filled = Some(self.state().nonempty_files()).filter(|_| !self.is_switched());
         filled.unwrap_or_default().to_wire() | self.protection_flags()
     }
 
     /// Fails while this node lacks the users, ACL rules or authorizer that other voters have.
     pub(crate) fn check_complete(&self) -> Result<(), SecurityError> {
         self.check_lockout()?;
-        match self.is_locked() || self.seen().missing.has_more_guarded_leader() {
+        match self.is_locked() || self.observations().missing.lacks_authorizer_of_leader() {
             true => Err(SecurityError::new(format!(
                 "authorizer.class.name is missing, but other voters have it, so this node refuses \
                  to change or copy users. {SET_HINT}"
@@ -142,7 +142,7 @@ impl Guard {
             LockoutStatus::Unsure => format!(
                 "this node lacks {}, and does not know yet what the other voters have. Try again \
                  when the quorum has a leader",
-                self.paths_of(self.state().absent)
+                self.paths_of(self.state().missing_files)
             ),
         };
         Err(SecurityError::new(text))
@@ -156,7 +156,7 @@ impl Guard {
     /// better than rejecting a login, because applications retry after a disconnect but exit on a
     /// failed login.
     pub(crate) fn check_serving(&self, has_login: bool) -> Result<(), SecurityError> {
-        let absent = self.state().absent;
+        let absent = self.state().missing_files;
         let would_open = self.settings.allows_without_rule && absent.rules;
         let matters = would_open || (has_login && absent.users);
         match self.lockout_status() {
@@ -171,7 +171,7 @@ impl Guard {
     /// get permissions.
     pub(crate) fn rights_by_files(&self, principal: &Principal, host: IpAddr) -> Rights {
         let state = self.state();
-        let lacks_rules = self.is_locked() && !state.present().rules;
+        let lacks_rules = self.is_locked() && !state.loaded_files().rules;
         match state.rules() {
             None => Rights::ALL,
             Some(rules) if lacks_rules && !rules.is_super_user(principal) => Rights::default(),
@@ -185,13 +185,13 @@ impl Guard {
         let Some(files) = FileSet::from_wire(bits) else {
             return;
         };
-        let mut seen = self.seen();
+        let mut seen = self.observations();
         seen.missing.on_report(now, node, files);
         seen.missing.on_authorizer(node, bits & HAS_AUTHORIZER != 0);
         let demanded = Protection::of_voter(bits.cast_unsigned());
         let falls_short = !seen.is_established && demanded.check(&self.settings, "").is_err();
         if falls_short {
-            seen.demanded = seen.demanded.or(demanded);
+            seen.unmet_authentication = seen.unmet_authentication.or(demanded);
         }
         seen.missing.on_authentication(node, falls_short);
         self.review(&mut seen);
@@ -209,7 +209,7 @@ impl Guard {
             (bits, _) => return self.on_files_reported(now, node, bits),
         };
         // A guess says nothing of an authorizer.
-        let mut seen = self.seen();
+        let mut seen = self.observations();
         seen.missing.on_report(now, node, guessed);
         self.review(&mut seen);
     }
@@ -222,10 +222,10 @@ impl Guard {
     #[doc(hidden)]
     pub fn on_tick(&self, now: Instant, leader: Option<NodeId>) {
         let id = self.settings.node_id;
-        let mut seen = self.seen();
+        let mut seen = self.observations();
         seen.missing.on_tick(now, id, leader);
         self.review(&mut seen);
-        let is_less_guarded = seen.missing.is_less_guarded(id, &seen.voters);
+        let is_less_guarded = seen.missing.lacks_authorizer_of_majority(id, &seen.voters);
         drop(seen);
         let kind = ProblemKind::DifferentRights;
         let less_guarded = || {
@@ -254,14 +254,14 @@ impl Guard {
     /// missing.
     pub(crate) fn note_files(&self) {
         let state = self.state();
-        let mut seen = self.seen();
-        let mut loaded = seen.missing.loaded.or(state.present());
+        let mut seen = self.observations();
+        let mut loaded = seen.missing.loaded.or(state.loaded_files());
         if let LockoutStatus::Locked(files, _) = seen.lockout_status {
             loaded = loaded.or(files);
         }
         seen.missing.loaded = loaded;
         drop(seen);
-        self.review_files();
+        self.update_missing_files();
         if let Some(dir) = &self.data_dir
             && FileSet::loaded_in(dir) != loaded
             && let Err(error) = replace(&dir.join(LOADED_NAME), &loaded.lines())
@@ -276,10 +276,10 @@ impl Guard {
 
     /// Recomputes which security files are missing. None are required once the log holds the users
     /// and ACL rules.
-    pub(in crate::node) fn review_files(&self) {
-        let mut seen = self.seen();
-        let absent = Some(self.state().absent).filter(|_| !self.is_switched());
-        seen.missing.absent = absent.unwrap_or_default();
+    pub(in crate::node) fn update_missing_files(&self) {
+        let mut seen = self.observations();
+        let absent = Some(self.state().missing_files).filter(|_| !self.is_switched());
+        seen.missing.missing_files = absent.unwrap_or_default();
         self.review(&mut seen);
     }
 
@@ -290,11 +290,12 @@ impl Guard {
             LockoutStatus::Locked(..)
                 | LockoutStatus::Unguarded(_)
                 | LockoutStatus::Unauthenticated(_)
-        ) || (seen.missing).is_less_guarded(self.settings.node_id, &seen.voters);
+        ) || (seen.missing)
+            .lacks_authorizer_of_majority(self.settings.node_id, &seen.voters);
         self.is_locked.store(is_locked, Ordering::Release);
         if std::mem::replace(&mut seen.lockout_status, lockout_status) != lockout_status {
             self.raise_generation();
-            self.record_demanded(seen);
+            self.record_required_protection(seen);
         }
     }
 }

@@ -123,7 +123,7 @@ pub(in crate::node) enum LockoutStatus {
 #[derive(Debug, Default)]
 pub(in crate::node) struct Missing {
     /// The files that the configuration requires but that do not exist.
-    pub(in crate::node) absent: FileSet,
+    pub(in crate::node) missing_files: FileSet,
     /// Files that this node has ever loaded.
     pub(in crate::node) loaded: FileSet,
     /// The non-empty security files that each peer has reported, with the time from which this node
@@ -189,7 +189,7 @@ impl Missing {
 
     /// Returns whether the leader has an authorizer and this node does not. The leader is used for
     /// comparison because a follower may never hear from other followers.
-    pub(in crate::node) fn has_more_guarded_leader(&self) -> bool {
+    pub(in crate::node) fn lacks_authorizer_of_leader(&self) -> bool {
         let is_guarded = |leader| self.authorizers.contains_key(&leader);
         self.lacks_authorizer && self.leader.is_some_and(is_guarded)
     }
@@ -199,7 +199,11 @@ impl Missing {
     /// A node that has been leader has heard from every running voter. To be safe, it counts the
     /// voters that it has not heard from as having an authorizer, provided that at least one voter
     /// is known to have one.
-    pub(in crate::node) fn is_less_guarded(&self, own: NodeId, voters: &[NodeId]) -> bool {
+    pub(in crate::node) fn lacks_authorizer_of_majority(
+        &self,
+        own: NodeId,
+        voters: &[NodeId],
+    ) -> bool {
         let count = |is: &dyn Fn(&NodeId) -> bool| voters.iter().filter(|id| is(id)).count();
         let guarded = count(&|id| self.authorizers.contains_key(id));
         let unknown = count(&|id| self.has_led && *id != own && !self.reports.contains_key(id));
@@ -233,16 +237,16 @@ impl Missing {
             return LockoutStatus::Unauthenticated(voter);
         }
         for (node, (files, since)) in &self.reports {
-            let lacking = self.absent.and(*files);
+            let lacking = self.missing_files.and(*files);
             if counts(node) && *since <= self.now && !lacking.is_empty() {
                 return LockoutStatus::Locked(lacking, Some(*node));
             }
         }
-        let lost = self.absent.and(self.loaded);
+        let lost = self.missing_files.and(self.loaded);
         if !lost.is_empty() {
             return LockoutStatus::Locked(lost, None);
         }
-        match self.absent.is_empty() || self.has_met_quorum {
+        match self.missing_files.is_empty() || self.has_met_quorum {
             true => LockoutStatus::Open,
             false => LockoutStatus::Unsure,
         }
@@ -261,7 +265,7 @@ mod tests {
 
     fn without_rules() -> Missing {
         Missing {
-            absent: RULES,
+            missing_files: RULES,
             ..Missing::default()
         }
     }
@@ -312,11 +316,14 @@ mod tests {
             "rules are turned on"
         );
         new.on_report(Instant(5), 2, RULES);
-        assert!(new.is_less_guarded(1, VOTERS), "voter 3 may have one");
+        assert!(
+            new.lacks_authorizer_of_majority(1, VOTERS),
+            "voter 3 may have one"
+        );
         new.on_report(Instant(5), 3, FileSet::default());
-        assert!(!new.is_less_guarded(1, VOTERS));
+        assert!(!new.lacks_authorizer_of_majority(1, VOTERS));
         new.on_authorizer(3, true);
-        assert!(new.is_less_guarded(1, VOTERS));
+        assert!(new.lacks_authorizer_of_majority(1, VOTERS));
 
         let mut former = started(RULES);
         former.on_authorizer(2, true);

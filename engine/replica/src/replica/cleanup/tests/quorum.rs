@@ -24,7 +24,7 @@ const LISTENER: &str = "CONTROLLER";
 const STEP_MS: u64 = 50;
 
 /// Offset and key of a record, and whether it has a value.
-pub type Seen = (i64, String, bool);
+pub type RecordSummary = (i64, String, bool);
 
 #[derive(Default)]
 pub struct Node {
@@ -178,7 +178,7 @@ impl Quorum {
             if let Some(leader) = self.nodes.iter().position(leads) {
                 return leader;
             }
-            self.pass(STEP_MS);
+            self.advance_time(STEP_MS);
         }
         panic!("no leader");
     }
@@ -197,7 +197,7 @@ impl Quorum {
             self.kill(leader);
             self.leader();
             self.start(leader);
-            self.pass(1_000);
+            self.advance_time(1_000);
         }
         panic!("node {node} is never elected");
     }
@@ -208,14 +208,14 @@ impl Quorum {
             policy.set(name, Some(value)).unwrap();
         }
         let leader = self.leader();
-        self.pass(500);
+        self.advance_time(500);
         let (now, replica) = (self.now(leader), self.replica(leader));
         // These replicas do not introduce themselves, so `change_policy` would refuse.
 
         let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
         written.unwrap();
         replica.process_outputs_with(now, Some(policy));
-        self.pass(STEP_MS);
+        self.advance_time(STEP_MS);
     }
 
     /// Commits a record with a value of `bytes` bytes, or a tombstone for 0. Returns its offset.
@@ -230,7 +230,7 @@ impl Quorum {
         let leader = self.leader();
         let (now, replica) = (self.now(leader), self.replica(leader));
         let placed = replica.append_as_leader(now, &builder.build(), 1).unwrap();
-        self.settle();
+        self.run_until_idle();
         placed.start.0
     }
 
@@ -240,7 +240,7 @@ impl Quorum {
     }
 
     /// Reads the log as a consumer, starting at `from` or else at the earliest offset.
-    pub fn read(&mut self, from: Option<i64>) -> Vec<Seen> {
+    pub fn read(&mut self, from: Option<i64>) -> Vec<RecordSummary> {
         let leader = self.leader();
         let end = self.replica(leader).visible_end().unwrap();
         let mut next = from.map_or(self.replica(leader).earliest_offset(), Offset);
@@ -249,7 +249,7 @@ impl Quorum {
             let bytes = match self.replica(leader).read_below(next, 4096, Some(end)) {
                 CommittedRead::Records(parts) => parts.concat(),
                 CommittedRead::Pending(_) => {
-                    self.settle();
+                    self.run_until_idle();
                     std::mem::take(&mut self.consumed).to_vec()
                 }
                 other => panic!("{other:?} at {next}"),
@@ -268,7 +268,7 @@ impl Quorum {
         seen
     }
 
-    pub fn pass(&mut self, ms: u64) {
+    pub fn advance_time(&mut self, ms: u64) {
         for _ in 0..ms / STEP_MS {
             self.ms += STEP_MS;
             for node in 0..3 {
@@ -281,16 +281,16 @@ impl Quorum {
                     }
                 }
             }
-            self.settle();
+            self.run_until_idle();
         }
     }
 
-    fn settle(&mut self) {
-        while (0..3).filter(|node| self.turn(*node)).count() > 0 {}
+    fn run_until_idle(&mut self) {
+        while (0..3).filter(|node| self.run_iteration(*node)).count() > 0 {}
     }
 
     /// Runs one iteration on `node` and returns whether it emitted any work.
-    fn turn(&mut self, node: usize) -> bool {
+    fn run_iteration(&mut self, node: usize) -> bool {
         let now = self.now(node);
         let Some((replica, writer)) = &mut self.nodes[node].running else {
             return false;

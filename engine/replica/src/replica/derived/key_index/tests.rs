@@ -34,7 +34,7 @@ impl IndexedLog {
     }
 
     fn commit(&mut self) {
-        self.index.forget_undo(self.index.end());
+        self.index.trim_undo_log(self.index.end());
     }
 
     fn truncate(&mut self, end: usize) {
@@ -100,7 +100,7 @@ fn lists_equal_a_plain_map_through_truncations_within_the_memory_budget() {
             for _ in 0..random.usize(1..500) {
                 log.write(random_key(&mut random), random.u8(..100) < value_percent);
             }
-            log.index.forget_undo(Offset(committed as i64));
+            log.index.trim_undo_log(Offset(committed as i64));
             if random.bool() {
                 log.truncate(random.usize(committed..log.records.len()));
             }
@@ -187,9 +187,9 @@ fn only_committed_records_let_a_list_skip_a_value() {
     let mut log = IndexedLog::new();
     let first_read = |log: &IndexedLog| log.index.next_slice(Offset(0), b"", 1).start;
     (0..200).for_each(|_| log.write("key", true));
-    log.index.forget_undo(Offset(128));
+    log.index.trim_undo_log(Offset(128));
     assert_eq!(first_read(&log), Offset(0));
-    log.index.forget_undo(Offset(129));
+    log.index.trim_undo_log(Offset(129));
     assert_eq!(first_read(&log), Offset(128));
     (0..UNDO_MAX).for_each(|_| log.write("key", true));
     assert!(!log.index.may_skip(Offset(199)));
@@ -211,7 +211,7 @@ fn truncation_brings_replaced_and_deleted_keys_back() {
     let keys = [b"a", b"b", b"c"].map(|key| log.hasher.hash(key));
     let offsets = |index: &KeyIndex| keys.map(|key| index.get(key).map(|offset| offset.0));
     assert_eq!(offsets(&log.index), [Some(2), None, Some(4)]);
-    log.index.forget_undo(Offset(2));
+    log.index.trim_undo_log(Offset(2));
     log.truncate(2);
     assert_eq!(offsets(&log.index), [Some(0), Some(1), None]);
     assert_eq!(log.index.count(), 2);

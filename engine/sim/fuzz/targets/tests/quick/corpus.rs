@@ -5,9 +5,9 @@ use std::fs;
 use std::path::PathBuf;
 
 /// A drop guard that prints the target and the input if the replay panics.
-struct Replayed<'a>(&'a str, &'a [u8]);
+struct ReplayGuard<'a>(&'a str, &'a [u8]);
 
-impl Drop for Replayed<'_> {
+impl Drop for ReplayGuard<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{} did not withstand {:02x?}", self.0, self.1);
@@ -16,7 +16,7 @@ impl Drop for Replayed<'_> {
 }
 
 fn replay(name: &str, target: Target, input: &[u8]) {
-    let _told = Replayed(name, input);
+    let _told = ReplayGuard(name, input);
     target(input);
 }
 
