@@ -314,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn silent_node_and_closed_connection_are_explained() {
+    fn access_errors_explain_a_silent_node_and_a_closed_connection() {
         let said = |kind: io::ErrorKind| no_response(kind.into()).to_string();
         assert_eq!(
             said(io::ErrorKind::WouldBlock),

@@ -46,7 +46,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lists_as_people_type_them_are_parsed() {
+    fn address_lists_parse_in_their_common_spellings() {
         let parsed = parse("\u{feff} a:1, b.example:2 ,[::1]:3,\r\n").unwrap();
         let shown: Vec<_> = parsed.iter().map(Address::to_string).collect();
         assert_eq!(shown, ["a:1", "b.example:2", "[::1]:3"]);

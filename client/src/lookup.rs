@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn lookup_that_outlasts_its_call_is_used_by_the_next_call() {
+    fn dns_lookup_that_outlasts_its_call_is_reused_by_the_next_call() {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()

@@ -168,7 +168,7 @@ mod tests {
     /// Conformance 297. Segment and snapshot file names use Kafka's format, and parsing rejects
     /// other names.
     #[test]
-    fn names_are_kafkas_and_come_back() {
+    fn segment_file_names_match_kafka_and_round_trip() {
         let path = segment_path(Path::new("d"), Offset(42), SegmentFile::TimeIndex);
         assert_eq!(path, Path::new("d/00000000000000000042.timeindex"));
         let name = path.file_name().unwrap().to_str().unwrap();
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_take_turns_in_the_last_four_blocks() {
+    fn recovery_marks_rotate_through_the_last_four_blocks() {
         let layout = Layout::for_data(10_000);
         assert_eq!((layout.data_bytes(), layout.file_bytes()), (8192, 24576));
         assert_eq!(layout.mark_position(4), 8192);

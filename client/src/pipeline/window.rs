@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_link_queues_less_than_half_a_second_and_a_fast_one_gets_the_whole_window() {
+    fn window_queues_under_half_a_second_on_a_slow_link_and_opens_fully_on_a_fast_one() {
         assert!(peak_bytes(250_000.0) < 125_000);
         assert!(peak_bytes(1_250_000.0) < 625_000);
         assert!(peak_bytes(1e9) >= BYTES_MAX);

@@ -126,7 +126,7 @@ mod tests {
     /// Checks that docs/configuration.md is current. Regenerate it with
     /// `REWRITE=1 cargo test -p quorate-config configuration_page`.
     #[test]
-    fn configuration_page_is_the_table_of_keys() {
+    fn configuration_page_matches_the_table_of_keys() {
         let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
         if std::env::var_os("REWRITE").is_some() {
             std::fs::write(&path, markdown()).unwrap();
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_in_the_table_breaks_the_table() {
+    fn key_descriptions_do_not_break_the_markdown_table() {
         for key in keys::ALL {
             assert!(!key.doc.contains(['|', '\n']), "{}", key.name);
         }

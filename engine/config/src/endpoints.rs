@@ -323,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
+    fn an_address_parses_into_host_and_port() {
         for address in ["a.b-c_d:1", "127.0.0.1:65535", "[::1]:9092", ":9092"] {
             assert_eq!(text(&parse_endpoint(address).unwrap()), address);
         }
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn hosts_that_are_none_are_refused() {
+    fn invalid_host_names_are_refused() {
         for address in ["::1:9092", "[h]:1", "a b:1", "a/b:1", "[::1:1"] {
             let fault = ValueFault::BadHost {
                 text: address.into(),
@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn voters_are_ids_with_addresses() {
+    fn voter_list_parses_into_ids_and_addresses() {
         let voters = parse_voters("2@b:2, 1@[::1]:1").unwrap();
         let ids: Vec<_> = voters.voters().iter().map(|v| v.key.id).collect();
         assert_eq!(ids, [1, 2]);
@@ -378,7 +378,7 @@ mod tests {
 
     /// Conformance 269.
     #[test]
-    fn first_voters_have_directories() {
+    fn initial_voter_list_includes_directory_ids() {
         let voters =
             parse_first_voters("2@b:1:AAAAAAAAAAAAAAAAAAAAAg,1@[::1]:2:AAAAAAAAAAAAAAAAAAAAAQ");
         let voters = voters.unwrap();
@@ -401,7 +401,7 @@ mod tests {
     }
 
     #[test]
-    fn listener_names_are_compared_in_capitals() {
+    fn listener_names_are_case_insensitive() {
         let listeners = parse_listeners("controller://:1,Client://h:2").unwrap();
         assert_eq!(listeners[0].0, "CONTROLLER");
         assert_eq!(listeners[1].0, "CLIENT");
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn a_listener_named_like_a_protocol_speaks_it_unless_mapped() {
+    fn listener_named_after_a_protocol_uses_that_protocol_unless_mapped() {
         assert_eq!(security_protocol(None, "SSL").unwrap(), "SSL");
         assert_eq!(security_protocol(None, "CLIENT").unwrap(), "PLAINTEXT");
         let map = Some("ssl:plaintext, CLIENT:SASL_SSL");

@@ -603,7 +603,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn a_misspelt_key_finds_its_neighbour() {
+    fn a_misspelt_key_suggests_the_closest_known_key() {
         for (wrong, right) in [
             ("node.ids", "node.id"),
             ("contoller.quorum.voter", "controller.quorum.voters"),
@@ -615,7 +615,7 @@ mod tests {
     }
 
     #[test]
-    fn no_name_stands_for_two_keys() {
+    fn key_names_and_aliases_are_unique() {
         let mut names = BTreeSet::new();
         for key in ALL {
             for name in std::iter::once(&key.name).chain(key.aliases) {
@@ -625,7 +625,7 @@ mod tests {
     }
 
     #[test]
-    fn every_default_is_allowed() {
+    fn every_default_value_passes_validation() {
         for key in ALL {
             let Value(default) = key.default else {
                 continue;

@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_those_of_the_calendar() {
+    fn timestamps_are_formatted_as_correct_calendar_dates() {
         for (unix_s, date) in [
             (0, "Thu Jan 01 00:00:00 UTC 1970"),
             (951_782_400, "Tue Feb 29 00:00:00 UTC 2000"),
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_keys_are_passed_over() {
+    fn unknown_keys_are_skipped() {
         assert!(parse(&format!("{GOLDEN}future.key=1\n")).is_ok());
     }
 
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_cannot_be_read_is_no_missing_file() {
+    fn an_unreadable_file_is_not_treated_as_missing() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir(dir.path().join(FILE_NAME)).unwrap();
         assert!(matches!(

@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn each_fault_names_its_own_source() {
+    fn each_error_names_the_source_of_its_setting() {
         let (mut sources, _file) = over(&format!("{FILE}commit.slow.ms=x\n"));
         sources.set("--set", "log.tail.bytes", "y");
         let error = sources.read().unwrap_err();

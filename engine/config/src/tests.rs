@@ -96,7 +96,7 @@ fn defaults_equal_those_of_the_core_and_of_storage() {
 }
 
 #[test]
-fn listeners_that_no_controller_name_names_are_for_clients() {
+fn listeners_not_in_controller_listener_names_serve_clients() {
     let config = read(MINIMAL).unwrap();
     assert_eq!(config.raft_listener().name, "CONTROLLER");
     assert_eq!(config.raft_listener().bind.to_string(), ":9093");
@@ -131,7 +131,7 @@ fn a_listener_on_all_interfaces_is_advertised_by_a_name() {
 }
 
 #[test]
-fn advertised_listeners_are_told_as_given() {
+fn advertised_listeners_are_used_as_configured() {
     let config = with("advertised.listeners=client://[::1]:19092").unwrap();
     let client = &config.client_listeners[0];
     assert_eq!(client.advertised.to_string(), "[::1]:19092");
@@ -156,7 +156,7 @@ fn a_misspelt_key_is_named_with_its_line_and_the_nearest_right_key() {
 }
 
 #[test]
-fn every_older_name_sets_its_key() {
+fn every_legacy_alias_sets_its_key() {
     for key in keys::ALL {
         for alias in key.aliases {
             let (value, line) = match key.name {
@@ -182,7 +182,7 @@ fn every_older_name_sets_its_key() {
 }
 
 #[test]
-fn a_key_under_both_names_must_have_one_value() {
+fn a_key_and_its_alias_must_have_the_same_value() {
     let config = with("quorum.request.timeout.ms=9\ncontroller.quorum.request.timeout.ms=9 ");
     assert_eq!(config.unwrap().request_timeout_ms, 9);
     let message = message(with(
@@ -215,7 +215,7 @@ fn required_keys_are_named_when_missing() {
 }
 
 #[test]
-fn wrong_values_are_told_with_key_line_value_and_what_is_allowed() {
+fn invalid_value_error_names_key_line_value_and_allowed_values() {
     for (line, says) in [
         ("log.tail.bytes=lots", "a whole number from 1048576"),
         (
@@ -271,7 +271,7 @@ fn wrong_values_are_told_with_key_line_value_and_what_is_allowed() {
 }
 
 #[test]
-fn wrong_values_of_required_keys_are_told() {
+fn invalid_values_of_required_keys_are_reported() {
     for (key, line, says) in [
         ("node.id", "node.id=-1", "a whole number from 0"),
         (
@@ -308,7 +308,7 @@ fn wrong_values_of_required_keys_are_told() {
 }
 
 #[test]
-fn trailing_spaces_do_not_count() {
+fn trailing_spaces_in_values_are_ignored() {
     assert_eq!(
         parse_with_line("node.id", "node.id = 1  \t")
             .unwrap()
@@ -352,7 +352,7 @@ fn metadata_log_dir_wins_over_log_dirs() {
 }
 
 #[test]
-fn faults_of_the_text_itself_name_the_line() {
+fn syntax_errors_name_their_line() {
     let message = message(with("node.id=2"));
     assert!(
         message.contains(":7: ") && message.contains("line 1"),
@@ -361,7 +361,7 @@ fn faults_of_the_text_itself_name_the_line() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn a_missing_config_file_is_named_in_the_error() {
     let fault = ServerConfig::from_file(Path::new("/nowhere/f.properties")).unwrap_err();
     let message = fault.to_string();
     assert!(message.contains("/nowhere/f.properties"), "{message}");
@@ -380,7 +380,7 @@ fn progress_timeout_follows_the_fetch_timeout_unless_it_is_set() {
 /// Covers the encodings that editors produce: byte-order marks, Latin-1, UTF-16 and CRLF line
 /// endings.
 #[test]
-fn a_file_reads_alike_however_it_was_saved() {
+fn config_file_parses_regardless_of_encoding_and_line_endings() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("server.properties");
     let text =
@@ -417,7 +417,7 @@ fn one_message_lists_each_fault_once() {
 }
 
 #[test]
-fn a_key_with_another_meaning_is_not_suggested() {
+fn unknown_key_gets_no_suggestion_with_a_different_meaning() {
     for key in [
         "log.segment.bytes",
         "log.retention.bytes",

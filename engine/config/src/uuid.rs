@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ids_have_kafkas_text() {
+    fn uuids_use_kafkas_text_encoding() {
         // From files that Kafka 4.4.0 wrote: the id of the metadata topic, a directory id.
         let mut metadata_topic = [0; 16];
         metadata_topic[15] = 1;
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_id_are_refused() {
+    fn invalid_uuid_strings_are_refused() {
         for text in [
             "",
             "AAAAAAAAAAAAAAAAAAAAA",
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn random_ids_can_be_arguments_and_differ() {
+    fn random_uuids_are_distinct_and_safe_as_cli_arguments() {
         let ids: Vec<_> = (0..300).map(|_| random().unwrap()).collect();
         for id in &ids {
             let text = encode(*id);

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn each_key_has_a_variable() {
+    fn each_key_has_an_environment_variable() {
         for key in keys::ALL {
             let variable = format!("{PREFIX}{}", key.name.to_uppercase().replace('.', "_"));
             let found = read_all(&[(&variable, "x")]).unwrap();
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_guard_is_refused_without_its_value() {
+    fn misspelt_security_variable_is_refused_without_showing_its_value() {
         for variable in [
             "QUORATE_SSL_CLIENT_AUT",
             "QUORATE_SSL_REQUIRE_CERTIFICATES",
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn variables_of_other_programs_stop_nothing() {
+    fn unrelated_environment_variables_cause_no_error() {
         let found = read_all(&[
             ("QUORATE_SERVICE_HOST", "10.0.0.1"),
             ("QUORATE_ADMIN_SERVICE_PORT_HTTP", "9644"),

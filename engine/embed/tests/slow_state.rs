@@ -19,7 +19,7 @@ fn resident_mib() -> usize {
 
 #[test]
 #[allow(clippy::disallowed_methods)] // the delay is an input, and blocks no event loop
-fn a_voter_whose_state_blocks_for_a_minute_goes_on_in_bounded_memory() {
+fn voter_with_a_state_machine_blocked_for_a_minute_runs_in_bounded_memory() {
     let quorum = Quorum::of(3);
     let nodes = [0, 1, 2].map(|id| {
         let config = quorum

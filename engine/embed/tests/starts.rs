@@ -44,7 +44,7 @@ fn host() -> (usize, Vec<String>, String) {
 }
 
 #[test]
-fn a_thousand_starts_leave_the_host_as_it_was() {
+fn a_thousand_node_starts_leak_no_process_resources() {
     capture_embedded_logs();
     let cluster: Cluster = Cluster::new(env!("CARGO_TARGET_TMPDIR"), "node-").unwrap();
     let voters = format!("1@127.0.0.1:{}", cluster.base_port());

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn clap_definition_is_consistent() {
         Cli::command().debug_assert();
     }
 
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_command_line_is_told_in_one_line() {
+    fn usage_error_is_reported_in_one_line() {
         for (arguments, says) in [
             (&["server"][..], "--config <FILE>"),
             (&["servr"], "'server'"),

@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn the_voter_that_completes_the_majority_is_responsible() {
+    fn commit_latency_is_attributed_to_the_voter_that_completes_the_majority() {
         let never = u64::MAX;
         assert_eq!(explain(0, [1, 90, 40], 1), (40, Stage::Disk, 3));
         assert_eq!(explain(0, [1, 40, 90], 30), (40, Stage::Network, 2));

@@ -308,7 +308,7 @@ mod tests {
     /// Conformance 75, 303. Checks that a response is accepted only once, and only if its peer and
     /// id match the outstanding request.
     #[test]
-    fn only_the_outstanding_request_is_answered() {
+    fn only_a_response_to_the_outstanding_request_is_accepted() {
         let mut requests = manager();
         let id = requests.start(ms(0), 2, RequestKind::Vote);
         assert!(!requests.is_ready(2) && requests.is_ready(3));
@@ -321,7 +321,7 @@ mod tests {
 
     /// Conformance 76, 303. Checks that a response is ignored after its request has timed out.
     #[test]
-    fn late_answer_to_a_timed_out_request_is_ignored() {
+    fn late_response_to_a_timed_out_request_is_ignored() {
         let (mut requests, mut rng) = (manager(), Rng::new(1));
         let id = requests.start(ms(0), 2, RequestKind::Fetch);
         assert_eq!(requests.next_deadline(), Some(ms(100)));
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn pause_doubles_with_each_failure_up_to_the_maximum() {
+    fn backoff_doubles_with_each_failure_up_to_the_maximum() {
         let mut rng = Rng::new(5);
         for (failures, full) in [(1, 20), (2, 40), (4, 160), (7, 1000), (60, 1000)] {
             for _ in 0..100 {
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn success_ends_the_row_of_failures() {
+    fn success_resets_the_failure_count() {
         let (mut requests, mut rng) = (manager(), Rng::new(1));
         for _ in 0..6 {
             requests.on_failure(ms(0), 2, &mut rng);

@@ -203,7 +203,7 @@ pub(crate) mod tests {
         assert_eq!(AlignedBuf::contiguous(64 << 10).mapping, None);
     }
 
-    fn a_shorter_length_keeps_what_lies_behind_it() {
+    fn shrinking_keeps_the_bytes_beyond_the_length() {
         let mut buf = AlignedBuf::zeroed(3 * BUFFER_ALIGNMENT);
         buf.fill(7);
         buf.set_len(1);
@@ -221,7 +221,7 @@ pub(crate) mod tests {
         });
     }
 
-    fn a_length_beyond_memory_is_refused_by_name() {
+    fn impossible_length_is_refused_with_a_message() {
         crate::harness::assert_panics("more than memory can hold", || {
             AlignedBuf::zeroed(usize::MAX);
         });
@@ -231,9 +231,9 @@ pub(crate) mod tests {
         tests![NOTHING:
             buffers_are_whole_aligned_zeroed_blocks,
             large_contiguous_buffers_are_zeroed_and_begin_at_a_huge_page,
-            a_shorter_length_keeps_what_lies_behind_it,
+            shrinking_keeps_the_bytes_beyond_the_length,
             a_length_beyond_the_capacity_is_refused,
-            a_length_beyond_memory_is_refused_by_name,
+            impossible_length_is_refused_with_a_message,
         ]
     }
 }

@@ -202,7 +202,7 @@ pub(crate) mod tests {
         assert_eq!(other.join().unwrap(), IOPRIO_BEST_EFFORT);
     }
 
-    fn a_processor_that_is_not_there_is_an_error() {
+    fn pinning_to_a_missing_cpu_is_an_error() {
         for cpu in [1023, 1024, usize::MAX] {
             assert_eq!(
                 pin_to_cpu(cpu).unwrap_err().raw_os_error(),
@@ -217,7 +217,7 @@ pub(crate) mod tests {
             a_thread_stays_on_the_processor_it_was_given,
             only_the_calling_thread_becomes_idle,
             an_idle_thread_does_not_get_the_idle_class_for_its_reads,
-            a_processor_that_is_not_there_is_an_error,
+            pinning_to_a_missing_cpu_is_an_error,
         ]
     }
 }

@@ -71,7 +71,7 @@ pub(crate) mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn work_is_spread_only_while_something_is_appended() {
+    fn background_work_is_paced_only_during_appends() {
         let appended = Appended::default();
         let mut pace = SnapshotPace::new(appended.clone());
         let begun = Instant::now();
@@ -91,7 +91,7 @@ pub(crate) mod tests {
 
     pub(crate) fn all() -> Vec<crate::harness::Trial> {
         tests![NOTHING:
-            work_is_spread_only_while_something_is_appended,
+            background_work_is_paced_only_during_appends,
         ]
     }
 }

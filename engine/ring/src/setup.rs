@@ -303,7 +303,7 @@ fn seccomp_filter_active() -> bool {
 pub(crate) mod tests {
     use super::*;
 
-    fn the_hint_names_who_forbids_it() {
+    fn hint_names_what_blocks_io_uring() {
         // Setting the sysctl would take io_uring from everything on the machine, so it is not
         // tried out.
         for (errno, sysctl, filtered, expected) in [
@@ -325,7 +325,7 @@ pub(crate) mod tests {
 
     pub(crate) fn all() -> Vec<crate::harness::Trial> {
         tests![NOTHING:
-            the_hint_names_who_forbids_it,
+            hint_names_what_blocks_io_uring,
         ]
     }
 }

@@ -134,7 +134,7 @@ pub(crate) mod tests {
         assert!(!state.awake());
     }
 
-    fn only_a_sleeping_loop_costs_a_write() {
+    fn wake_writes_the_eventfd_only_if_the_loop_sleeps() {
         let state = WakeState::new().unwrap();
         let waker = state.waker();
         waker.wake();
@@ -150,7 +150,7 @@ pub(crate) mod tests {
     pub(crate) fn all() -> Vec<crate::harness::Trial> {
         tests![NOTHING:
             wake_before_the_sleep_keeps_the_loop_awake,
-            only_a_sleeping_loop_costs_a_write,
+            wake_writes_the_eventfd_only_if_the_loop_sleeps,
         ]
     }
 }

@@ -88,7 +88,7 @@ mod tests {
 
     /// The bootstrap scenarios are short, so this test can afford many more seeds than full runs.
     #[test]
-    fn quorums_begin_as_promised() {
+    fn bootstrap_scenarios_satisfy_their_invariants() {
         // The listed seeds are regression cases.
         for seed in (0..100).chain([
             223,
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mistake_breaks_its_promise() {
+    fn each_bootstrap_mutant_violates_its_invariant() {
         let is_expected = |mutant, found: Violation| match found {
             Violation::QuorumsMixed { .. } => mutant == Mutant::NameIgnored,
             Violation::CommitsWithout { .. } => mutant == Mutant::JoinerVotes,

@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_means_the_same_numbers_for_ever() {
+    fn sequence_for_a_seed_never_changes() {
         let mut rng = Rng::new(0);
         let numbers: Vec<u64> = (0..3).map(|_| rng.next_u64()).collect();
         assert_eq!(
@@ -104,7 +104,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_are_reached_and_kept() {
+    fn random_numbers_reach_their_bounds_and_stay_within_them() {
         let mut rng = Rng::new(1);
         let mut seen = [false; 4];
         for _ in 0..200 {

@@ -411,14 +411,14 @@ mod tests {
     use std::collections::BTreeSet;
 
     #[test]
-    fn seeds_differ_and_one_seed_does_not() {
+    fn scenario_is_deterministic_per_seed_and_differs_between_seeds() {
         let shape = |seed| format!("{:?}", Scenario::of(seed));
         assert_eq!(shape(7), shape(7));
         assert_ne!(shape(7), shape(8));
     }
 
     #[test]
-    fn every_size_of_quorum_occurs() {
+    fn seeds_cover_every_quorum_size() {
         let scenarios: Vec<Scenario> = (0..300).map(Scenario::of).collect();
         let voters: BTreeSet<usize> = scenarios.iter().map(|one| one.voters).collect();
         let observers: BTreeSet<usize> = scenarios.iter().map(|one| one.observers).collect();
@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_leaves_the_faults_that_it_names() {
+    fn reduced_scenario_keeps_only_the_selected_faults() {
         let whole = Scenario::of(3);
         let kept = Cut {
             voters: Some(1),

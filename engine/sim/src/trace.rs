@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stories_that_differ_in_one_number_or_in_order_have_other_hashes() {
+    fn trace_hash_changes_with_any_value_or_event_order() {
         let hash = |notes: &[(u64, u64)]| {
             let mut trace = Trace::new(false);
             notes

@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_key_is_refused_with_the_right_one() {
+    fn misspelt_key_is_refused_with_a_suggestion() {
         for (wrong, right) in [
             ("security.protocl", "security.protocol"),
             ("SECURITY_PROTOCOL", "security.protocol"),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn other_keys_of_kafka_are_left_to_its_tools() {
+    fn unrelated_kafka_client_keys_are_ignored() {
         let text = "security.protocol=PLAINTEXT\nsecurity.providers=a\nssl.protocol=TLSv1.3\n\
             ssl.provider=b\nssl.keystore.type=PEM\nsasl.login.class=c\nrequest.timeout.ms=1\n\
             sasl.enabled.mechanisms=PLAIN\nssl.keymanager.algorithm=SunX509\n";

@@ -167,7 +167,7 @@ mod tests {
     use quorate_wire::fetch::{FetchPartitionResponse, FetchResponse, FetchTopicResponse};
 
     #[test]
-    fn pieces_add_up_to_the_whole_responses_in_their_order() {
+    fn streamed_chunks_reassemble_into_the_responses_in_order() {
         let pieces = |kind, version| {
             let mut connection = Connection::new(kind, Limits::default());
             for size in [10, 500_001, 20, 100_000, 30] {

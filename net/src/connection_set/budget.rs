@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn room_ends_first_for_plenty_and_then_for_all() {
+    fn response_budget_becomes_tight_before_it_is_exhausted() {
         let budget = AnswerBudget::new(100);
         budget.add(70);
         let mut room = budget.room();

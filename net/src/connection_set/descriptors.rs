@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn default_limit_rises_with_the_descriptors() {
+    fn default_connection_limit_grows_with_the_descriptor_limit() {
         let clients = |descriptors| ConnectionShares::at_least(descriptors, 4000).clients;
         assert_eq!(clients(1024), ConnectionShares::within(1024, 4000).clients);
         assert_eq!(
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn shares_leave_the_node_its_own() {
+    fn connection_limits_leave_descriptors_for_the_node_itself() {
         for descriptors in [0, 96, 100, 256, 1024, 1_000_000, usize::MAX] {
             let shares = ConnectionShares::of(descriptors, 1000);
             assert!(shares.clients >= 1 && shares.controllers >= 1);

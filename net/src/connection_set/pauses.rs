@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn each_produce_or_timer_lets_one_piece_leave_until_appends_end() {
+    fn large_response_sends_one_chunk_per_produce_or_timer_until_appends_stop() {
         let (mut one, mut received) = (streaming(), Vec::new());
         let piece = 1..=768 << 10;
         assert!(piece.contains(&drain(&mut one, &mut received)));
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn as_many_bytes_as_were_appended_leave_without_a_pause() {
+    fn response_bytes_up_to_the_appended_amount_are_sent_without_a_pause() {
         let (mut one, mut received) = (streaming(), Vec::new());
         drain(&mut one, &mut received);
         one.set.pauses.on_produce(one.now, 3 << 20);

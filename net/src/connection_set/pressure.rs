@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn reserved_memory_earns_no_time() {
+    fn reserved_memory_does_not_extend_the_request_timeout() {
         let mut one = OneClient::new();
         assert!(one.survives(1, &start()));
         assert!(one.survives(80, &[0; 16 * 1024]));
@@ -231,7 +231,7 @@ mod tests {
 
     /// Checks that idle time before a request does not count toward the timeout for receiving it.
     #[test]
-    fn a_request_after_a_long_pause_has_its_full_time() {
+    fn request_after_a_long_idle_period_gets_its_full_timeout() {
         let mut one = OneClient::new();
         one.now = one.now.plus_ms(500_000);
         one.turn();

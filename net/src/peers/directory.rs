@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_moved_says_so_itself() {
+    fn nodes_own_endpoint_report_overrides_reports_of_other_followers() {
         let mut directory = Directory::new(1, Some(endpoint(9092)));
         directory.learn(2, vec![(2, endpoint(9093)), (3, endpoint(9094))]);
         directory.learn(3, vec![(2, endpoint(9093)), (3, endpoint(9999))]);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn clients_stay_here_while_a_node_leads_that_serves_none() {
+    fn local_node_is_advertised_while_the_leader_has_no_client_listener() {
         let mut directory = Directory::new(1, Some(endpoint(9092)));
         assert_eq!(directory.host_of(1), Some(1));
         assert_eq!(directory.host_of(2), None, "it is not known yet");

@@ -153,7 +153,7 @@ fn a_name_is_not_looked_up_again_while_its_look_up_hangs() {
 }
 
 #[test]
-fn a_late_look_up_does_not_reach_a_peer_that_is_elsewhere_by_now() {
+fn late_dns_result_is_ignored_after_the_peer_has_moved() {
     let mut bench = Bench::new();
     bench.send("old.example", 9093, 0);
     bench.send("new.example", 9093, 2_000);
@@ -169,7 +169,7 @@ fn a_late_look_up_does_not_reach_a_peer_that_is_elsewhere_by_now() {
 /// Conformance 301. Checks that a peer's next address is tried when one is unroutable or refuses
 /// the connection.
 #[test]
-fn an_address_without_a_route_or_a_listener_is_followed_by_the_next() {
+fn unreachable_address_falls_back_to_the_next_one() {
     let (_nobody, refused) = bound();
     let (listener, address) = listen();
     // A link-local address without an interface leads nowhere, on any host and at once.
@@ -183,7 +183,7 @@ fn an_address_without_a_route_or_a_listener_is_followed_by_the_next() {
 /// Checks that a connection counts as refused only if all of the peer's addresses refuse it. This
 /// matters because followers take a refusal as a sign that their leader has died.
 #[test]
-fn a_peer_refuses_only_if_all_its_addresses_do() {
+fn peer_counts_as_refusing_only_if_all_its_addresses_refuse() {
     let (_nobody, refused) = bound();
     let no_route: SocketAddr = "[fe80::1]:9093".parse().unwrap();
     for (addresses, expected) in [
@@ -207,7 +207,7 @@ fn a_peer_refuses_only_if_all_its_addresses_do() {
 }
 
 #[test]
-fn an_address_that_never_answers_is_left_for_the_next_after_a_second() {
+fn silent_address_falls_back_to_the_next_after_a_second() {
     let (_socket, silent, _fill) = deaf();
     let (listener, address) = listen();
     let mut bench = Bench::new();

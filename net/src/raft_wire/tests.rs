@@ -34,7 +34,7 @@ fn peer() -> Peer {
 }
 
 #[test]
-fn a_snapshot_in_place_of_records_keeps_its_id() {
+fn snapshot_id_in_a_fetch_response_round_trips() {
     let mut response = fetch::FetchResponse::default();
     let partition = fetch::FetchPartitionResponse {
         snapshot_id: fetch::SnapshotId {
@@ -151,7 +151,7 @@ fn end() -> Request {
 /// Conformance 147. Checks that each kind of Raft request is unchanged by conversion to the wire
 /// format and back, including the offset and high watermark of a Fetch.
 #[test]
-fn requests_survive_the_way_to_the_wire_and_back() {
+fn requests_round_trip_through_the_wire_format() {
     for request in [vote(), begin(), end(), fetch(), fetch_snapshot()] {
         assert_eq!(
             there_and_back(&identity(), &request),
@@ -164,7 +164,7 @@ fn requests_survive_the_way_to_the_wire_and_back() {
 /// INCONSISTENT_CLUSTER_ID (104). A request without a cluster ID is rejected only if
 /// `cluster.id.strict` is set.
 #[test]
-fn another_clusters_request_is_answered_104_and_a_strict_node_wants_an_id() {
+fn foreign_cluster_id_gets_error_104_and_a_strict_node_requires_an_id() {
     let set_cluster_id = |wire: &mut ApiRequest, id: Option<&str>| {
         let cluster_id = match wire {
             ApiRequest::Vote(request) => &mut request.cluster_id,
@@ -213,7 +213,7 @@ fn is_104(from_wire: &FromWire) -> bool {
 /// Conformance 305. Checks that a Vote request gets a top-level INVALID_REQUEST error if it names
 /// the wrong topic, two topics or none.
 #[test]
-fn another_topic_or_a_second_partition_is_malformed() {
+fn request_for_another_topic_or_a_second_partition_is_malformed() {
     let identity = identity();
     let ApiRequest::Vote(wire) = request_to_wire(&identity, &peer(), &vote()) else {
         unreachable!()
@@ -236,7 +236,7 @@ fn another_topic_or_a_second_partition_is_malformed() {
 /// Conformance 195. Checks that a FetchSnapshot request for another topic gets
 /// UNKNOWN_TOPIC_OR_PARTITION.
 #[test]
-fn a_snapshot_of_another_topic_is_unknown() {
+fn snapshot_request_for_another_topic_gets_an_unknown_topic_error() {
     let wire = request_to_wire(&identity(), &peer(), &fetch_snapshot());
     let other = Identity {
         topic_name: "else".into(),
@@ -250,7 +250,7 @@ fn a_snapshot_of_another_topic_is_unknown() {
 }
 
 #[test]
-fn a_piece_of_a_snapshot_keeps_its_place_and_its_bytes() {
+fn snapshot_chunk_round_trips_with_its_position_and_bytes() {
     let message = FetchSnapshotResponse {
         error: ErrorCode::NONE,
         leader: LeaderInfo {
@@ -277,7 +277,7 @@ fn a_piece_of_a_snapshot_keeps_its_place_and_its_bytes() {
 /// Conformance 306. Checks that a Fetch response, including the leader's address, is unchanged by
 /// conversion to the wire format and back.
 #[test]
-fn a_fetch_answer_keeps_its_leader_divergence_and_records() {
+fn fetch_response_round_trips_with_leader_divergence_and_records() {
     let message = FetchResponse {
         error: ErrorCode::NONE,
         leader: LeaderInfo {

@@ -37,7 +37,7 @@ fn batch(request: &ApiRequest) -> &[u8] {
 }
 
 #[test]
-fn client_goes_from_any_node_to_the_leader() {
+fn client_finds_the_leader_from_any_node() {
     let (first, second) = (Port::open(), Port::open());
     let ports = [first.number(), second.number()];
     let bootstrap = [first.address()];
@@ -55,7 +55,7 @@ fn client_goes_from_any_node_to_the_leader() {
 }
 
 #[test]
-fn node_that_is_gone_is_passed_over() {
+fn unreachable_node_is_skipped() {
     let gone = Port::open();
     let there = Port::open();
     let ports = [there.number()];
@@ -68,7 +68,7 @@ fn node_that_is_gone_is_passed_over() {
 }
 
 #[test]
-fn a_node_that_names_the_wrong_leader_is_not_asked_for_ever() {
+fn a_node_that_names_the_wrong_leader_is_not_asked_forever() {
     let (wrong, deposed, leader) = (Port::open(), Port::open(), Port::open());
     let ports = [wrong.number(), deposed.number(), leader.number()];
     let bootstrap = [wrong.address(), leader.address()];
@@ -87,7 +87,7 @@ fn a_node_that_names_the_wrong_leader_is_not_asked_for_ever() {
 }
 
 #[test]
-fn batch_is_sent_again_after_errors_that_pass_and_a_broken_connection() {
+fn batch_is_retried_after_transient_errors_and_a_broken_connection() {
     let node = Port::open();
     let ports = [node.number()];
     let bootstrap = [node.address()];
@@ -115,7 +115,7 @@ fn batch_is_sent_again_after_errors_that_pass_and_a_broken_connection() {
 }
 
 #[test]
-fn error_that_does_not_pass_is_told_at_once_and_readably() {
+fn permanent_error_is_returned_at_once_with_a_readable_message() {
     let node = Port::open();
     let port = node.number();
     let bootstrap = [node.address()];
@@ -135,7 +135,7 @@ fn error_that_does_not_pass_is_told_at_once_and_readably() {
 }
 
 #[test]
-fn pipelined_batches_are_acknowledged_in_order_and_only_the_open_ones_sent_again() {
+fn pipelined_batches_are_acknowledged_in_order_and_only_pending_ones_are_resent() {
     let node = Port::open();
     let ports = [node.number()];
     let bootstrap = [node.address()];
@@ -172,7 +172,7 @@ fn pipelined_batches_are_acknowledged_in_order_and_only_the_open_ones_sent_again
 }
 
 #[test]
-fn fetch_and_list_offsets_bring_what_the_leader_says() {
+fn fetch_and_list_offsets_return_the_leaders_response() {
     let node = Port::open();
     let ports = [node.number()];
     let bootstrap = [node.address()];
@@ -244,7 +244,7 @@ fn controllers_are_found_by_describe_cluster_and_take_no_records() {
 }
 
 #[test]
-fn giving_up_names_the_address_and_the_last_failure() {
+fn timeout_error_names_the_address_and_the_last_failure() {
     let gone = Port::open();
     let bootstrap = [gone.address()];
     let port = gone.number();
@@ -264,7 +264,7 @@ fn giving_up_names_the_address_and_the_last_failure() {
 }
 
 #[test]
-fn election_without_end_is_told_as_such() {
+fn endless_election_is_reported_as_a_missing_leader() {
     let node = Port::open();
     let port = node.number();
     let bootstrap = [node.address()];
@@ -285,7 +285,7 @@ fn election_without_end_is_told_as_such() {
 }
 
 #[test]
-fn silent_server_costs_no_more_than_the_time_allowed() {
+fn call_to_a_silent_server_ends_at_its_timeout() {
     let node = Port::open();
     let bootstrap = [node.address()];
     // The node never calls accept. The kernel completes the handshake, but no response arrives.
@@ -307,7 +307,7 @@ fn silent_server_costs_no_more_than_the_time_allowed() {
 }
 
 #[test]
-fn no_bootstrap_address_is_an_error_of_its_own() {
+fn empty_bootstrap_list_has_a_distinct_error() {
     let connecting = Client::connect(&[], ListenerKind::Client);
     let error = run(connecting)
         .expect("io_uring works")

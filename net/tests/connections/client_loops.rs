@@ -77,7 +77,7 @@ fn spawned_clients_work_on_all_threads_of_a_tokio_loop() {
 
 /// Checks that a cancelled long poll does not hold up the calls after it.
 #[test]
-fn call_after_a_cancelled_one_gets_its_own_answer_on_a_new_connection() {
+fn call_after_a_cancelled_one_gets_its_own_response_on_a_new_connection() {
     on_each_loop(async || {
         let port = Port::open();
         let bootstrap = [port.address()];

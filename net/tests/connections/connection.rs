@@ -143,7 +143,7 @@ fn request_delivered_byte_by_byte_arrives_whole() {
 }
 
 #[test]
-fn requests_in_one_piece_come_out_one_by_one() {
+fn requests_received_together_are_decoded_one_by_one() {
     let stream: Vec<u8> = (0..5).flat_map(metadata_frame).collect();
     let mut connection = connection(ListenerKind::Client);
     connection.received(&stream);
@@ -160,7 +160,7 @@ fn requests_in_one_piece_come_out_one_by_one() {
 }
 
 #[test]
-fn answers_given_out_of_order_leave_in_the_order_of_the_requests() {
+fn responses_completed_out_of_order_are_sent_in_request_order() {
     let mut connection = connection(ListenerKind::Client);
     let stream: Vec<u8> = (0..4).flat_map(metadata_frame).collect();
     connection.received(&stream);
@@ -188,7 +188,7 @@ fn answers_given_out_of_order_leave_in_the_order_of_the_requests() {
 }
 
 #[test]
-fn skipped_request_holds_nobody_up() {
+fn request_without_a_response_does_not_block_later_responses() {
     let mut connection = connection(ListenerKind::Client);
     let stream: Vec<u8> = (0..4).flat_map(metadata_frame).collect();
     connection.received(&stream);
@@ -203,7 +203,7 @@ fn skipped_request_holds_nobody_up() {
 
 #[test]
 #[should_panic(expected = "one of this connection and open")]
-fn answering_twice_is_our_bug() {
+fn responding_twice_panics() {
     let mut connection = connection(ListenerKind::Client);
     connection.received(&metadata_frame(1));
     let slot = take(&mut connection).slot;
@@ -212,7 +212,7 @@ fn answering_twice_is_our_bug() {
 }
 
 #[test]
-fn too_many_requests_in_flight_stop_the_reading() {
+fn too_many_requests_in_flight_pause_reading() {
     let limits = Limits {
         requests_in_flight_max: 2,
         ..Limits::default()
@@ -236,7 +236,7 @@ fn too_many_requests_in_flight_stop_the_reading() {
 }
 
 #[test]
-fn unread_answers_stop_the_reading_until_they_leave() {
+fn unsent_responses_pause_reading_until_they_are_sent() {
     let limits = Limits {
         output_bytes_max: 100,
         ..Limits::default()
@@ -261,7 +261,7 @@ fn unread_answers_stop_the_reading_until_they_leave() {
 }
 
 #[test]
-fn answer_that_cannot_be_said_ends_the_connection_and_leaves_no_bytes() {
+fn unencodable_response_closes_the_connection_without_partial_output() {
     let mut connection = connection(ListenerKind::Client);
     let stream = [
         request_frame(&MetadataRequest::default().into(), 0, 1),
@@ -365,7 +365,7 @@ fn unsupported_version_of_an_api_is_refused() {
 }
 
 #[test]
-fn client_id_is_checked_like_every_length() {
+fn client_id_length_is_validated() {
     let with_client_id = |client_id: &[u8]| {
         let mut content = vec![0, 18, 0, 0, 0, 0, 0, 1];
         content.extend(client_id);
@@ -388,7 +388,7 @@ fn client_id_is_checked_like_every_length() {
 }
 
 #[test]
-fn unknown_tags_are_passed_over_and_malformed_ones_refused() {
+fn unknown_tags_are_skipped_and_malformed_ones_refused() {
     let with_header_tags = |tags: &[u8]| {
         let mut content = vec![0, 60, 0, 0, 0, 0, 0, 1, 0xff, 0xff];
         content.extend(tags);
@@ -438,7 +438,7 @@ fn unknown_version_of_api_versions_is_answered_in_version_0() {
 }
 
 #[test]
-fn each_listener_tells_what_it_serves() {
+fn each_listener_advertises_its_own_apis() {
     for (kind, apis) in [
         (
             ListenerKind::Client,
@@ -524,7 +524,7 @@ fn a_fetch_waits_for_the_one_before_it_and_other_requests_do_not() {
 }
 
 #[test]
-fn a_large_frame_is_refused_by_its_first_bytes_unless_it_brings_records() {
+fn large_frame_is_refused_by_its_header_unless_it_carries_records() {
     let limits = Limits::default();
     let start = |length: usize, api: ApiKey| {
         let length = u32::try_from(length).expect("small").to_be_bytes();

@@ -108,7 +108,7 @@ fn response_frame(correlation_id: i32, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn first_request_asks_for_versions_and_says_who_asks() {
+fn first_request_is_api_versions_and_identifies_the_client() {
     let mut outbound = Outbound::new("raft-client-1");
     let mut server = controller();
     assert!(!outbound.is_ready());
@@ -128,7 +128,7 @@ fn first_request_asks_for_versions_and_says_who_asks() {
 }
 
 #[test]
-fn answers_are_paired_with_several_requests_in_flight() {
+fn responses_are_matched_to_several_requests_in_flight() {
     let (mut outbound, mut server) = connected();
     assert!(outbound.is_ready());
     assert!(outbound.peer_has_feature(QUORATE_PEER_FEATURE));
@@ -165,7 +165,7 @@ fn answers_are_paired_with_several_requests_in_flight() {
 }
 
 #[test]
-fn highest_common_version_is_spoken() {
+fn highest_common_version_is_used() {
     let own_max = |max| {
         connected_to(serving(ApiKey::Vote, 0, max))
             .0
@@ -182,7 +182,7 @@ fn highest_common_version_is_spoken() {
 /// Conformance 79. Checks that a pre-vote is not sent to a peer whose Vote version lacks the
 /// `pre_vote` field. That peer would treat it as a real vote request.
 #[test]
-fn pre_vote_is_not_said_to_a_peer_that_would_take_it_for_a_vote() {
+fn pre_vote_is_not_sent_to_a_peer_that_would_treat_it_as_a_vote() {
     let (mut outbound, mut server) = connected_to(serving(ApiKey::Vote, 0, 1));
     let refused = outbound.enqueue(&vote(true), 1);
     let error = EncodeError::FieldNotInVersion {
@@ -211,7 +211,7 @@ fn api_that_the_peer_does_not_serve_is_refused() {
 /// Conformance 149, 302. Checks that Fetch carries the replica ID in `replica_id` in version 14,
 /// and in `replica_state` in version 18.
 #[test]
-fn fetching_replica_is_said_where_the_version_has_it() {
+fn fetch_replica_id_is_encoded_in_the_field_of_the_negotiated_version() {
     for (max_version, replica_id, in_state) in [(14, 3, -1), (18, -1, 3)] {
         let (mut outbound, mut server) = connected_to(serving(ApiKey::Fetch, 4, max_version));
         let topic = FetchTopic {
@@ -242,7 +242,7 @@ fn fetching_replica_is_said_where_the_version_has_it() {
 }
 
 #[test]
-fn older_peer_is_asked_again_in_the_version_that_it_names() {
+fn api_versions_is_retried_in_the_version_that_an_older_peer_supports() {
     let mut outbound = Outbound::new("a client");
     let mut server = controller();
     deliver(&mut outbound, &mut server);
@@ -280,7 +280,7 @@ fn peer_that_refuses_every_version_ends_the_connection() {
 }
 
 #[test]
-fn peer_that_refuses_what_it_names_is_not_asked_for_ever() {
+fn negotiation_ends_if_the_peer_refuses_its_own_advertised_version() {
     let mut outbound = Outbound::new("a client");
     for _ in 0..5 {
         // The peer returns UNSUPPORTED_VERSION (35), although it advertises ApiVersions v0 to v5.
@@ -294,7 +294,7 @@ fn peer_that_refuses_what_it_names_is_not_asked_for_ever() {
 }
 
 #[test]
-fn answer_to_nothing_ends_the_connection() {
+fn unsolicited_response_closes_the_connection() {
     let (mut outbound, _) = connected();
     outbound.received(&response_frame(5, &[0]));
     assert_eq!(
@@ -304,7 +304,7 @@ fn answer_to_nothing_ends_the_connection() {
 }
 
 #[test]
-fn answer_out_of_turn_ends_the_connection() {
+fn out_of_order_response_closes_the_connection() {
     let (mut outbound, _) = connected();
     outbound.enqueue(&vote(false), 1).expect("it can be said");
     outbound.received(&response_frame(2, &[0, 0, 0, 1, 0]));
@@ -317,7 +317,7 @@ fn answer_out_of_turn_ends_the_connection() {
 }
 
 #[test]
-fn malformed_answer_ends_the_connection() {
+fn malformed_response_ends_the_connection() {
     let (mut outbound, _) = connected();
     outbound.enqueue(&vote(false), 1).expect("it can be said");
     outbound.received(&response_frame(1, &[0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f]));

@@ -31,7 +31,7 @@ fn ssl_client(values: &str) -> ClientSecurity {
 }
 
 #[test]
-fn certificate_of_an_authority_counts_only_if_it_is_trusted_itself() {
+fn ca_certificate_is_accepted_as_a_leaf_only_if_directly_trusted() {
     let ours = Certificates::new("ours");
     let (own, other) = (ours.path("own.pem"), ours.path("other.pem"));
     let mut authority = parameters("localhost", &["localhost"], NOW);
@@ -52,7 +52,7 @@ fn certificate_of_an_authority_counts_only_if_it_is_trusted_itself() {
 }
 
 #[test]
-fn common_name_counts_as_the_host_only_without_other_names() {
+fn common_name_matches_the_host_only_without_alternative_names() {
     let ours = Certificates::new("ours");
     for (hosts, host, fault) in [
         (&[][..], "localhost", None),
@@ -69,7 +69,7 @@ fn common_name_counts_as_the_host_only_without_other_names() {
 }
 
 #[test]
-fn a_trusted_certificate_gets_a_warning_shortly_before_its_end_unless_it_is_renewed() {
+fn trusted_certificate_gets_a_warning_before_expiry_unless_renewed() {
     let ours = Certificates::new("ours");
     let (node, all) = (ours.issue("node", &["localhost"], NOW), ours.path("all"));
     let (mut trusted, key) = (ours.ca.clone(), KeyPair::generate().unwrap());
@@ -139,7 +139,7 @@ fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
 }
 
 #[test]
-fn files_of_openssl_work_or_get_their_command() {
+fn openssl_files_load_or_the_error_gives_a_conversion_command() {
     let read = |name: &str, password: &str| {
         let path = format!(
             "{}/tests/security/openssl/{name}.pem",
@@ -185,7 +185,7 @@ fn files_of_openssl_work_or_get_their_command() {
 }
 
 #[test]
-fn rules_count_for_both_names_of_a_subject() {
+fn acls_match_both_the_current_and_the_former_name_of_a_subject() {
     let user = principal::Principal {
         name: "User:CN=a_b".to_owned(),
         former: Some("User:2.5.4.3=#1403615f62".to_owned()),
@@ -200,7 +200,7 @@ fn rules_count_for_both_names_of_a_subject() {
 }
 
 #[test]
-fn rules_narrow_what_an_authority_admits() {
+fn certificate_rules_restrict_what_a_ca_admits() {
     let (ours, now) = (Certificates::new("ours"), (2020, 2999));
     let stores = |name, hosts| {
         let (own, ca) = (ours.issue(name, hosts, now), ours.path("ca.pem"));

@@ -28,7 +28,7 @@ fn with_files(protocol: Protocol, values: &str) -> (TempDir, NodeSettings) {
 }
 
 #[test]
-fn a_wrong_file_keeps_no_other_out_and_a_lost_one_locks_the_node() {
+fn invalid_file_does_not_block_reloading_others_and_a_lost_file_locks_the_node() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     let file = |name: &str| dir.path().join(name);
     let guard = Guard::load(settings, Problems::default(), None).unwrap();
@@ -58,7 +58,7 @@ fn a_wrong_file_keeps_no_other_out_and_a_lost_one_locks_the_node() {
 }
 
 #[test]
-fn a_general_ssl_client_auth_is_not_for_those_who_log_in() {
+fn global_ssl_client_auth_does_not_apply_to_sasl_listeners() {
     let ours = Certificates::new("ours");
     let node = ours.issue("node", &["localhost"], (2020, 2999));
     let ca = ours.path("ca.pem");
@@ -124,7 +124,7 @@ fn a_request_before_the_login_is_refused_at_its_first_bytes() {
 }
 
 #[test]
-fn what_fits_into_no_line_of_a_file_is_refused() {
+fn entry_that_cannot_be_written_as_one_file_line_is_refused() {
     let upsert = |name: &str, iterations| AlterUserScramCredentialsRequest {
         upsertions: vec![ScramUpsertion {
             name: name.to_owned(),
@@ -166,7 +166,7 @@ fn what_fits_into_no_line_of_a_file_is_refused() {
 
 /// The `CLUSTER_ACTION` permission of a voter does not allow changing users or ACL rules.
 #[test]
-fn a_voter_changes_no_rules() {
+fn voter_permission_does_not_allow_acl_changes() {
     let voter = "allow CLUSTER_ACTION cluster 10.1.1.1 User:ANONYMOUS";
     let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}{voter}"));
     let kind = ListenerKind::Controller;
@@ -193,7 +193,7 @@ fn a_voter_changes_no_rules() {
 /// An unauthorized client cannot learn the topic name by listing all topics or by looking up its
 /// id.
 #[test]
-fn metadata_tells_no_name_that_was_not_asked_for() {
+fn metadata_reveals_no_topic_name_that_was_not_requested() {
     let (_dir, guard) = guard_with_rules(NODE_RULE);
     let by_id = MetadataTopicRequest {
         topic_id: Uuid([7; 16]),
@@ -254,7 +254,7 @@ fn refused_file_is_a_problem_until_it_is_corrected() {
 }
 
 #[test]
-fn other_settings_of_the_authorizer_become_a_problem() {
+fn differing_authorizer_settings_are_reported_as_a_problem() {
     let (_dir, own) = with_files(Protocol::SaslPlaintext, "");
     let (mut open, mut with_eve) = (own.clone(), own.clone());
     open.allows_without_rule = true;
@@ -271,7 +271,7 @@ fn other_settings_of_the_authorizer_become_a_problem() {
 }
 
 #[test]
-fn restored_node_that_would_be_open_waits_for_its_rules() {
+fn restored_node_that_would_be_unprotected_waits_for_its_acls() {
     let (dir, mut settings) = with_files(Protocol::Plaintext, "");
     settings.allows_without_rule = true;
     fs::remove_file(dir.path().join("acls.txt")).unwrap();
@@ -288,7 +288,7 @@ fn restored_node_that_would_be_open_waits_for_its_rules() {
 }
 
 #[test]
-fn one_of_two_client_listeners_cannot_lose_its_login() {
+fn one_of_two_client_listeners_cannot_drop_authentication() {
     let (dir, mut settings) = with_files(Protocol::SaslPlaintext, "");
     let mut second = settings.listeners[1].clone();
     second.name = "SECOND".to_owned();
@@ -308,7 +308,7 @@ fn one_of_two_client_listeners_cannot_lose_its_login() {
 }
 
 #[test]
-fn node_without_its_users_fails_no_login_before_it_has_met_the_quorum() {
+fn node_without_its_users_file_rejects_no_login_before_contacting_the_quorum() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
     fs::remove_file(dir.path().join("users.txt")).unwrap();
     let guard = Guard::load(settings, Problems::default(), Some(dir.path().into())).unwrap();

@@ -121,7 +121,7 @@ fn a_root_whose_constraints_allow_the_chain_is_accepted() {
 }
 
 #[test]
-fn a_root_for_servers_admits_no_client() {
+fn root_ca_restricted_to_servers_admits_no_client() {
     let root: Edit = |ca| ca.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
     let [as_client, as_server] = verdicts(&[root], |_| {});
     assert_error_contains(&as_client, "lacks extendedKeyUsage=clientAuth");

@@ -190,7 +190,7 @@ fn assert_error_contains(end: &Result<(), String>, part: &str) {
 }
 
 #[test]
-fn certificates_let_in_and_keep_out() {
+fn trusted_certificates_are_accepted_and_others_refused() {
     let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
     let now = (2020, 2999);
     let stores = |of: &Certificates, path: &str| {
@@ -261,7 +261,7 @@ fn certificates_let_in_and_keep_out() {
 }
 
 #[test]
-fn stores_that_cannot_serve_are_refused_with_the_remedy() {
+fn unusable_key_and_trust_stores_are_refused_with_advice() {
     let ours = Certificates::new("ours");
     let dir = ours.dir.path();
     let open = |path: &str, more: &str| {
@@ -331,7 +331,7 @@ fn stores_that_cannot_serve_are_refused_with_the_remedy() {
 
 /// PEM text given inline in the configuration has no line breaks, and must still parse.
 #[test]
-fn stores_may_stand_in_the_configuration() {
+fn key_and_trust_stores_may_be_inline_in_the_configuration() {
     let ours = Certificates::new("ours");
     let text = fs::read_to_string(ours.issue("node", &["localhost"], (2020, 2999))).unwrap();
     let (chain, key) = text.split_at(text.find("-----BEGIN PRIVATE").unwrap());
@@ -440,7 +440,7 @@ const NODE_RULE: &str = "allow CLUSTER_ACTION cluster 127.0.0.1 User:ANONYMOUS\n
 /// Checks that each API that needs a permission rejects an unauthorized request before it reaches
 /// the request handler.
 #[test]
-fn each_request_without_its_right_is_refused_with_kafkas_error() {
+fn each_unauthorized_request_gets_kafkas_error_code() {
     let (_dir, guard) = guard_with_rules(&format!("{NODE_RULE}allow READ topic * User:alice"));
     for kind in [ListenerKind::Client, ListenerKind::Controller] {
         for (api, versions) in kind.apis() {
@@ -512,7 +512,7 @@ fn metadata_names_no_topic_to_those_who_may_not_see_it() {
 /// Checks that the two uses of EndQuorumEpoch need different permissions. `ALTER` allows telling
 /// the receiver to resign, but not announcing another leader's resignation.
 #[test]
-fn an_order_to_resign_needs_another_right_than_a_voters_own_word() {
+fn requesting_and_announcing_a_resignation_need_different_permissions() {
     let (_dir, guard) = guard_with_rules(&format!(
         "{NODE_RULE}allow ALTER cluster 10.1.1.1 User:ANONYMOUS"
     ));
@@ -539,7 +539,7 @@ fn an_order_to_resign_needs_another_right_than_a_voters_own_word() {
 }
 
 #[test]
-fn only_who_may_vote_is_believed_to_be_a_node() {
+fn only_a_principal_with_voter_permission_is_trusted_as_a_node() {
     let (_dir, guard) = guard_with_rules(NODE_RULE);
     let mut request = api_versions::ApiVersionsRequest {
         process: vec![Default::default()],
@@ -555,7 +555,7 @@ fn only_who_may_vote_is_believed_to_be_a_node() {
 }
 
 #[test]
-fn rules_that_stop_a_voter_are_refused_whole() {
+fn acl_file_that_would_lock_out_a_voter_is_refused_entirely() {
     let (dir, guard) = guard_with_rules(NODE_RULE);
     let path = dir.path().join("acls.txt");
     let load = || guard.reload().pop().map_or(Ok(()), Err);
@@ -582,7 +582,7 @@ fn rules_that_stop_a_voter_are_refused_whole() {
 }
 
 #[test]
-fn a_difference_between_nodes_becomes_a_problem_after_a_minute() {
+fn access_control_mismatch_between_nodes_is_reported_after_a_minute() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("acls.txt");
     fs::write(&path, NODE_RULE).unwrap();

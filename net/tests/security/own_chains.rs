@@ -54,7 +54,7 @@ fn expiry(signer: &Ca, delivered: &[&Ca], trusted: &[&Ca]) -> Result<i64, String
 }
 
 #[test]
-fn a_file_with_a_valid_path_serves_whatever_else_it_has() {
+fn certificate_file_with_a_valid_chain_works_despite_extra_certificates() {
     let root = Ca::new("root", 2800, None);
     let middle = Ca::new("middle", 2700, Some(&root));
     let other = Ca::new("other", 2100, None);
@@ -84,7 +84,7 @@ fn a_file_with_a_valid_path_serves_whatever_else_it_has() {
 }
 
 #[test]
-fn the_expiry_covers_trusted_cas_unless_they_are_renewed_or_retired() {
+fn reported_expiry_includes_trusted_cas_unless_renewed_or_retired() {
     let root = Ca::new("root", 2200, None);
     let renewed = Ca::with_key("root", 2400, None, root.key());
     let namesake = Ca::new("root", 2400, None);

@@ -157,7 +157,7 @@ fn is_served(client: &mut BlockingClient) -> bool {
 }
 
 #[test]
-fn a_removed_authority_ends_its_idle_and_busy_connections_and_no_others() {
+fn a_removed_ca_ends_its_idle_and_busy_connections_and_no_others() {
     for kind in [ListenerKind::Client, ListenerKind::Controller] {
         let all = Authorities::new();
         let guard = all.guard(&all.new, "node", "trusted.pem");
@@ -199,7 +199,7 @@ fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
 }
 
 #[test]
-fn renewing_an_authority_with_the_same_key_keeps_its_connections() {
+fn renewing_a_ca_with_the_same_key_keeps_its_connections() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let node = Running::start(&guard, ListenerKind::Client);
@@ -218,7 +218,7 @@ fn renewing_an_authority_with_the_same_key_keeps_its_connections() {
 }
 
 #[test]
-fn a_handshake_that_began_before_the_removal_gains_nothing() {
+fn handshake_begun_before_its_ca_was_removed_gains_no_access() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let gate = guard.gates(ListenerKind::Client).remove(0);
@@ -240,7 +240,7 @@ fn a_handshake_that_began_before_the_removal_gains_nothing() {
 }
 
 #[test]
-fn a_link_ends_when_the_authority_of_its_peer_is_removed() {
+fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let others = [&all.old, &all.new].map(|issuer| all.guard(issuer, "peer", "both.pem"));
@@ -308,7 +308,7 @@ fn a_link_ends_when_the_authority_of_its_peer_is_removed() {
 }
 
 #[test]
-fn the_clients_of_a_node_follow_its_trust_store_and_its_certificate() {
+fn clients_of_a_node_pick_up_its_reloaded_trust_store_and_certificate() {
     let all = Authorities::new();
     let guard = all.guard(&all.old, "node", "trusted.pem");
     fs::write(all.new.path("new.pem"), &all.new.ca).unwrap();

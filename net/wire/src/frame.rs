@@ -335,7 +335,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn announced_length_reserves_nothing_before_its_bytes_arrive() {
+    fn length_prefix_allocates_nothing_before_the_bytes_arrive() {
         let mut reader = FrameReader::new(FRAME_BYTES_MAX);
         let frame = vec![7; FRAME_BYTES_MAX];
         reader.received(&i32::try_from(frame.len()).unwrap().to_be_bytes());
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn start_of_a_frame_is_told_before_the_frame_is_there() {
+    fn frame_prefix_is_available_before_the_frame_is_complete() {
         let mut reader = FrameReader::new(FRAME_BYTES_MAX);
         reader.received(&[0, 0, 0, 3, 0]);
         assert_eq!(reader.peek(), Ok(None));
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_behind_a_large_one_survive_its_growth() {
+    fn frames_after_a_large_frame_survive_buffer_growth() {
         let mut reader = FrameReader::new(1 << 20);
         let mut stream = Vec::new();
         for length in [0_usize, 100_000, 3, 50_000, 1] {
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn frame_that_fails_to_be_written_leaves_no_trace() {
+    fn failed_frame_encoding_leaves_no_partial_output() {
         let mut out = Writer::new();
         write_frame(&mut out, |out| -> Result<(), ()> {
             out.put(b"good");
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn large_frame_arrives_in_place_and_shares_no_memory() {
+    fn large_frame_is_received_directly_into_its_own_buffer() {
         let body: Vec<u8> = (0..300_000_u32).map(|at| at as u8).collect();
         let mut reader = FrameReader::new(FRAME_BYTES_MAX);
         reader.received(

@@ -147,7 +147,7 @@ mod tests {
     use crate::{batches, filler_batch, stamp};
 
     #[test]
-    fn a_reader_gets_the_offset_of_a_record_and_none_of_its_bytes() {
+    fn redacted_access_record_keeps_its_offset_but_none_of_its_content() {
         let mut secret = access_batch(b"secret", 7);
         stamp(&mut secret, Offset(5), Epoch(2));
         let other = filler_batch(1);
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edit_comes_back_and_a_cut_one_does_not() {
+    fn edit_round_trips_and_a_truncated_edit_is_refused() {
         for value in [None, Some(&b"value"[..])] {
             let edit = AccessEdit::Set {
                 table: AccessTable::Rules,

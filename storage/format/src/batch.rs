@@ -461,7 +461,7 @@ pub(crate) mod tests {
         include_bytes!("../testdata/testraftserver-single-node.log");
 
     #[test]
-    fn a_log_written_by_kafka_is_whole_batches_to_its_end() {
+    fn log_written_by_kafka_parses_into_complete_batches() {
         let mut end = 0;
         let mut next = Offset(0);
         for batch in batches(GOLDEN_LOG) {
@@ -493,7 +493,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_batch_that_nobody_can_read_is_refused_though_its_checksum_is_right() {
+    fn undecodable_batch_is_refused_despite_a_valid_checksum() {
         let with = |at: usize, bytes: &[u8]| {
             let mut changed = GOLDEN_LOG[..91].to_vec();
             changed[at..at + bytes.len()].copy_from_slice(bytes);
@@ -512,7 +512,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_cut_last_batch_is_ignored_and_a_bad_one_ends_the_walk() {
+    fn truncated_last_batch_is_ignored_and_a_corrupt_one_ends_iteration() {
         for end in 91..191 {
             assert_eq!(batches(&GOLDEN_LOG[..end]).count(), 1);
         }
@@ -525,7 +525,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_stamp_changes_offset_and_epoch_and_keeps_the_crc() {
+    fn assigning_offset_and_epoch_keeps_the_crc_valid() {
         let mut batch = GOLDEN_LOG[..91].to_vec();
         stamp(&mut batch, Offset(77), Epoch(5));
         let header = BatchHeader::parse_whole(&batch).unwrap();
@@ -534,7 +534,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn hostile_headers_are_errors() {
+    fn malformed_batch_headers_are_errors() {
         let batch = &GOLDEN_LOG[..91];
         let with = |at: usize, bytes: &[u8]| {
             let mut changed = batch.to_vec();

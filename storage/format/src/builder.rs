@@ -280,7 +280,7 @@ mod tests {
 
     /// Conformance 277. The builder produces the same bytes for a data batch as Kafka does.
     #[test]
-    fn a_built_data_batch_is_kafkas_byte_for_byte() {
+    fn a_built_data_batch_matches_kafka_byte_for_byte() {
         let golden = BatchHeader::parse_whole(&GOLDEN_LOG[91..]).unwrap();
         let mut builder = BatchBuilder::new(Offset(1), Epoch(1));
         builder.push(NewRecord::value(golden.base_timestamp, &[0; 32]));
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_values_headers_and_timestamps_come_back() {
+    fn keys_values_headers_and_timestamps_round_trip() {
         let mut builder = BatchBuilder::new(Offset(40), Epoch(3)).idempotent(9, 1, 100);
         builder.push(NewRecord {
             timestamp: 500,

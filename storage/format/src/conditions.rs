@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_and_their_failures_come_back_from_their_text() {
+    fn conditions_and_their_failures_round_trip_through_text() {
         let at = Offset(17);
         for condition in [
             Condition::Offset(at),
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_header_is_an_error_and_another_header_is_none() {
+    fn malformed_condition_header_is_an_error_and_other_headers_are_ignored() {
         let parse =
             |name: &str, value: &str| Condition::parse(name.as_bytes(), value.as_bytes(), drop);
         for (name, values) in [
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn near_misses_of_our_names_are_recognised_and_other_names_are_not() {
+    fn misspelt_condition_headers_are_recognised_and_unrelated_names_are_not() {
         let misspelt = "quorate.if-absent quorate-if-offset quorate_if_other QUORATE_IF_END \
             quorate.ifAbsent X-Quorate-If-Part quorate.absent quorat.if.offset qourate.if.end \
             kuorate.if.absent quorate.is.absent quorate-if-ofset \u{feff}quorate.if.absent";

@@ -269,7 +269,7 @@ mod tests {
 
     /// Conformance 106, 270. The LeaderChange batch that starts an epoch matches Kafka's bytes.
     #[test]
-    fn the_leader_change_batch_is_kafkas_byte_for_byte() {
+    fn the_leader_change_batch_matches_kafka_byte_for_byte() {
         let timestamp = BatchHeader::parse(GOLDEN_LOG).unwrap().base_timestamp;
         let batch = leader_change_batch(Offset(0), Epoch(1), timestamp, &golden_change());
         assert_eq!(batch, &GOLDEN_LOG[..91]);

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn joined_pieces_have_the_crc_of_the_whole() {
+    fn combined_crc_of_parts_equals_the_crc_of_the_whole() {
         let bytes: Vec<u8> = (0..4 * PIECE_BYTES)
             .map(|at| (at * at % 251) as u8)
             .collect();

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_garbled_and_unordered_files_are_refused() {
+    fn truncated_garbled_and_unordered_files_are_refused() {
         for text in [
             "",
             "0",

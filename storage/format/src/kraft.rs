@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_kafka_cannot_read_is_refused_by_name() {
+    fn batch_that_kafka_cannot_read_is_refused_with_the_reason() {
         let good = NewRecord::value(1, b"value");
         for (record, word) in [
             (
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn one_that_decompresses_to_more_than_a_batch_is_refused() {
+    fn batch_that_decompresses_beyond_the_size_limit_is_refused() {
         let value = vec![0; BATCH_BYTES_MAX];
         let mut batch = BatchBuilder::produced();
         batch.push(NewRecord::value(1, &value));

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_comes_back_and_a_cut_file_does_not() {
+    fn identity_round_trips_and_a_truncated_file_is_refused() {
         let identity = LogIdentity([7; 16]);
         let bytes = encode_log_identity(identity);
         assert_eq!(decode_log_identity(&bytes), Ok(identity));

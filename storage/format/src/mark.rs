@@ -582,7 +582,7 @@ mod tests {
     const ID: LogIdentity = LogIdentity([9; 16]);
 
     #[test]
-    fn content_ends_behind_its_last_byte_whatever_follows() {
+    fn content_end_is_after_the_last_nonzero_byte() {
         for bytes in [0, 1, 63, 64, 65, 500] {
             let mut data = vec![0; bytes];
             assert_eq!(content_end(&data), 0);
@@ -615,7 +615,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_of_the_smallest_and_the_largest_group_come_back() {
+    fn marks_of_the_smallest_and_largest_write_group_round_trip() {
         for blocks in [1, 2, 257, 1000, GROUP_BLOCKS_MAX] {
             let mut block = vec![0; MARK_BYTES];
             mark(blocks).encode(ID, &mut block);
@@ -634,7 +634,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_or_foreign_mark_is_none() {
+    fn torn_or_foreign_mark_is_not_decoded() {
         let mut block = vec![0; MARK_BYTES];
         mark(3).encode(ID, &mut block);
         assert_eq!(
@@ -651,7 +651,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_sector_is_torn_and_a_changed_bit_is_damage() {
+    fn missing_sector_counts_as_a_torn_write_and_a_flipped_bit_as_corruption() {
         let submitted = data(2);
         let sums = GroupSums::of(&submitted, 0);
         for sector in 0..8 {
@@ -674,7 +674,7 @@ mod tests {
     }
 
     #[test]
-    fn sums_made_while_a_group_fills_are_those_of_the_whole() {
+    fn incremental_group_checksums_equal_those_computed_at_once() {
         for (blocks, prefix) in [
             (1, 0),
             (1, 700),
@@ -707,7 +707,7 @@ mod tests {
     }
 
     #[test]
-    fn zeros_that_the_group_itself_wrote_are_no_sign_of_a_torn_write() {
+    fn zeros_in_written_data_are_not_mistaken_for_a_torn_write() {
         let mut submitted = data(1);
         submitted[1024..2048].fill(0);
         let sums = GroupSums::of(&submitted, 0);
@@ -719,7 +719,7 @@ mod tests {
     }
 
     #[test]
-    fn the_durable_prefix_does_not_hide_an_unreached_sector() {
+    fn torn_write_is_detected_in_the_sector_shared_with_durable_data() {
         let submitted = data(1);
         let prefix = 700;
         let sums = GroupSums::of(&submitted, prefix);

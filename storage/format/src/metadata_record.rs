@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn kafkas_features_are_shown() {
+    fn kafka_feature_level_records_are_rendered() {
         let shown: Vec<_> = (values().iter())
             .map(|value| decode_metadata_record(value).unwrap().to_string())
             .collect();
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_is_no_metadata_record() {
+    fn other_bytes_are_not_decoded_as_a_metadata_record() {
         assert_eq!(decode_metadata_record(b"hello"), None);
         for value in values() {
             for end in 0..value.len() {

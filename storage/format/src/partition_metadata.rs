@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_files_are_refused() {
+    fn truncated_files_are_refused() {
         for end in 0..GOLDEN.len() {
             assert!(decode_partition_metadata(&GOLDEN[..end]).is_err(), "{end}");
         }

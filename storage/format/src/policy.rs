@@ -207,7 +207,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn settings_come_back_from_their_bytes() {
+    fn policy_settings_round_trip() {
         let mut policy = CleanupPolicy::default();
         policy.set("cleanup.policy", Some(" Compact")).unwrap();
         policy.set("delete.retention.ms", Some("5")).unwrap();

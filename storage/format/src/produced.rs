@@ -239,14 +239,14 @@ mod tests {
     }
 
     #[test]
-    fn a_good_batch_is_taken() {
+    fn valid_batch_is_accepted() {
         let info = check_produced(&two_records()).unwrap();
         assert_eq!((info.count, info.codec), (2, Codec::None));
         assert_eq!((info.base_timestamp, info.max_timestamp), (1000, 1001));
     }
 
     #[test]
-    fn faults_get_kafkas_error_codes() {
+    fn invalid_batches_get_kafkas_error_codes() {
         assert_eq!(code_after(17, &[0; 4]), ErrorCode::CORRUPT_MESSAGE);
         assert_eq!(code_after(16, &[1]), ErrorCode::INVALID_RECORD);
         let invalid = ErrorCode::INVALID_RECORD;
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn one_batch_and_only_one() {
+    fn produced_data_must_be_exactly_one_batch() {
         let batch = two_records();
         let twice = [batch.clone(), batch.clone()].concat();
         let error = check_produced(&twice).unwrap_err();

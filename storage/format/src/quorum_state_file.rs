@@ -155,7 +155,7 @@ mod tests {
     /// Conformance 18. A vote round-trips in both versions of `quorum-state`, but only version 1
     /// keeps the candidate's directory ID.
     #[test]
-    fn version_1_keeps_the_directory_of_the_vote() {
+    fn version_1_stores_the_voted_directory_id() {
         let election = ElectionState {
             epoch: Epoch(9),
             leader_id: None,
@@ -188,7 +188,7 @@ mod tests {
     /// Conformance 19, 23. Decoding rejects a truncated `quorum-state` file, invalid IDs or epochs,
     /// and a missing or unknown version.
     #[test]
-    fn a_file_that_is_not_whole_is_never_guessed_at() {
+    fn incomplete_file_is_refused() {
         for end in 0..GOLDEN.len() {
             assert!(decode_quorum_state(&GOLDEN[..end]).is_err(), "{end}");
         }

@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn every_changed_byte_is_judged_alike_in_memory_and_piece_by_piece() {
+    fn in_memory_and_streaming_validation_agree_on_every_corrupted_byte() {
         let good = three_records();
         assert!(verdict(&good));
         let mut accepted = 0;
@@ -351,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_beyond_the_limit_is_read() {
+    fn validation_reads_nothing_beyond_the_size_limit() {
         let good = three_records();
         let header = BatchHeader::parse(&good).unwrap();
         let bytes = &good[BATCH_HEADER_BYTES..];

@@ -346,7 +346,7 @@ mod tests {
     /// Checks that compaction splits a batch that becomes too large when recompressed. The original
     /// is smaller because it was compressed with a window long enough to find the repeated value.
     #[test]
-    fn batch_that_we_compress_worse_than_its_client_is_split() {
+    fn batch_that_grows_on_recompression_is_split() {
         let mut state = 1_u64;
         let mut next = |_| {
             state = state
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn records_that_stay_keep_their_offsets_in_every_codec() {
+    fn retained_records_keep_their_offsets_with_every_codec() {
         let mut retainer = Retainer::default();
         let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
         let all = codecs.into_iter().zip(1..);
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn whole_batch_is_not_copied_and_an_empty_one_is_none() {
+    fn fully_retained_batch_is_not_copied_and_an_empty_one_is_dropped() {
         let batch = batch();
         let header = BatchHeader::parse(&batch).unwrap();
         let mut retainer = Retainer::default();
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn no_change_of_a_byte_panics() {
+    fn no_corrupted_byte_causes_a_panic() {
         let mut retainer = Retainer::default();
         let batch = batch();
         for at in 57..200 {

@@ -427,7 +427,7 @@ mod tests {
     /// Conformance 299. A snapshot header round-trips with its voters. A header without Quorate's
     /// extra fields has Kafka's format.
     #[test]
-    fn header_comes_back_and_kafkas_is_read() {
+    fn header_round_trips_and_kafkas_header_is_decoded() {
         let batch = snapshot_header(&header(), Epoch(4));
         assert_eq!(SnapshotHeader::decode(&batch), Some(header()));
         let record = records(&batch).unwrap().next().unwrap().unwrap();
@@ -461,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_off_batches_are_none() {
+    fn truncated_batches_are_not_decoded() {
         let batch = snapshot_header(&header(), Epoch(4));
         for end in 0..batch.len() {
             assert_eq!(SnapshotHeader::decode(&batch[..end]), None);

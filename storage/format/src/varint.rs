@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zigzag_numbers_have_kafkas_bytes_and_come_back() {
+    fn zigzag_varints_match_kafka_and_round_trip() {
         let cases: [(i64, &[u8]); 7] = [
             (0, &[0]),
             (-1, &[1]),
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_or_overlong_numbers_are_refused_and_take_nothing() {
+    fn truncated_or_overlong_varints_are_refused_without_consuming_input() {
         for bytes in [&[][..], &[0x80][..], &[0xff; 11][..], &[0xff; 10][..]] {
             let mut rest = bytes;
             assert_eq!(take_unsigned(&mut rest), None);

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn holders_come_back_in_the_same_directory_only() {
+    fn voter_identities_load_only_in_the_directory_that_stored_them() {
         let bytes = encode_voter_holders(OWN, &holders());
         assert_eq!(decode_voter_holders(OWN, &bytes), Ok(holders()));
         let copied = decode_voter_holders(DirectoryId([9; 16]), &bytes);
@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_file_and_newer_version_are_errors() {
+    fn truncated_file_and_newer_version_are_errors() {
         let bytes = encode_voter_holders(OWN, &holders());
         for end in 0..bytes.len() - 1 {
             assert!(decode_voter_holders(OWN, &bytes[..end]).is_err());

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_are_kafkas_byte_for_byte() {
+    fn batches_match_kafka_byte_for_byte() {
         let mut seen = 0;
         for (label, batch) in golden() {
             let header = BatchHeader::parse(&batch).unwrap();
@@ -299,7 +299,7 @@ mod tests {
 
     /// Conformance 262. A decoded Voters record has a reassignment's target and original voters.
     #[test]
-    fn reassignment_names_its_target_and_the_voters_before_it() {
+    fn reassignment_record_stores_its_target_and_the_previous_voters() {
         let (_, batch) = golden()
             .find(|(label, _)| *label == "reassignment-step")
             .unwrap();
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_id_and_policy_come_back() {
+    fn cluster_id_and_policy_round_trip() {
         let (_, batch) = golden()
             .find(|(label, _)| *label == "reassignment-step")
             .unwrap();
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn record_that_is_cut_off_is_none() {
+    fn truncated_record_is_not_decoded() {
         let (_, batch) = golden().next().unwrap();
         let record = records(&batch).unwrap().nth(1).unwrap().unwrap();
         let value = record.value.unwrap();

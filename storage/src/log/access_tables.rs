@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_follow_the_edits_and_a_copy_keeps_its_entries() {
+    fn counts_track_edits_and_a_clone_is_unaffected() {
         let set = |row, key, value| AccessEdit::Set {
             table: AccessTable::Users,
             row,

@@ -148,7 +148,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
 
     #[test]
-    fn age_is_never_too_high_and_little_too_low() {
+    fn record_age_is_a_tight_lower_bound() {
         const AGE_MS: u64 = 6400;
         let mut timeline = Timeline::default();
         // The offset equals the time.
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn mark_after_a_long_pause_does_not_make_earlier_records_younger() {
+    fn sample_after_a_long_pause_does_not_make_earlier_records_younger() {
         let mut timeline = Timeline::default();
         for (offset, now_ms) in [(1, 0), (2, 1), (3, 6000)] {
             timeline.note(Offset(offset), now_ms, 6400);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn file_comes_back_and_a_damaged_one_has_no_ages() {
+    fn file_round_trips_and_a_damaged_one_has_no_ages() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
         let mut ages = Ages {

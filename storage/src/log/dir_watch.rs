@@ -69,7 +69,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn a_directory_that_is_removed_moved_or_replaced_is_gone() {
+    fn removed_moved_or_replaced_directory_is_detected() {
         let parent = tempfile::tempdir().unwrap();
         let dir = parent.path().join("log");
         let make = || {

@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn history_comes_back_and_a_damaged_one_is_an_error() {
+    fn history_round_trips_and_a_damaged_one_is_an_error() {
         let largest = StoredHistory {
             history: HistoryId {
                 origin: u64::MAX,

@@ -115,13 +115,13 @@ mod tests {
     }
 
     #[test]
-    fn single_stalls_and_time_without_work_are_no_starvation() {
+    fn single_stalls_and_idle_time_do_not_count_as_starvation() {
         let times = (0..200).map(|read| if read % 50 == 0 { 250 } else { 2 });
         assert_eq!(first_starved(&IdleReads::default(), times), None);
     }
 
     #[test]
-    fn slow_reads_add_up_and_the_thread_rests_for_10_s() {
+    fn accumulated_slow_reads_bypass_the_idle_thread_for_10_s() {
         let reads = IdleReads::default();
         assert_eq!(first_starved(&reads, [66; 20]), Some(6));
         assert!(reads.rests(reads.origin + Duration::from_secs(16)));

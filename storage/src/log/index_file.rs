@@ -191,7 +191,7 @@ mod tests {
     use quorate_raft::Epoch;
 
     #[test]
-    fn entries_stand_where_kafka_puts_them() {
+    fn index_entries_match_kafkas_positions() {
         let mut builder = IndexBuilder::new(Offset(100), 150);
         let mut position = 0;
         for (index, timestamp) in [10, 30, 20, 20, 40, 5].into_iter().enumerate() {

@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn note_comes_back_and_a_damaged_one_is_none() {
+    fn end_checkpoint_round_trips_and_a_damaged_one_is_ignored() {
         for known in [
             KnownEnd::sealing(Offset(0)),
             KnownEnd::for_active_segment(Offset(77), Offset(12)),

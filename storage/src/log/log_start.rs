@@ -91,7 +91,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
 
     #[test]
-    fn file_comes_back_and_a_damaged_one_is_refused() {
+    fn file_round_trips_and_a_damaged_one_is_refused() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
         assert_eq!(LogStart::read(&disk, dir).unwrap(), None);

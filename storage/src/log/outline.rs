@@ -259,7 +259,7 @@ mod tests {
     use quorate_raft::{Epoch, Instant};
 
     #[test]
-    fn long_log_has_evenly_spread_points_with_the_right_producers_in_bounded_memory() {
+    fn long_log_has_evenly_spaced_producer_checkpoints_in_bounded_memory() {
         const BATCHES: i64 = 100_000;
         let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
         builder.push(NewRecord::value(1, b"value"));

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_second_reader_within_16_segments_finds_its_records() {
+    fn history_remembers_read_ranges_for_the_last_16_segments() {
         let mut history = ReadHistory::default();
         history.add(Offset(0), Offset(50));
         history.add(Offset(0), Offset(10));

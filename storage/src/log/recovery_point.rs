@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_point_comes_back_and_a_damaged_one_is_none() {
+    fn recovery_point_round_trips_and_a_damaged_one_is_ignored() {
         let point = RecoveryPoint {
             at: Offset(77),
             segments: vec![(Offset(0), 500), (Offset(12), 900)],

@@ -76,7 +76,7 @@ mod tests {
     use quorate_format::FailedCondition;
 
     #[test]
-    fn newest_refusals_stay_and_come_back_from_their_bytes() {
+    fn newest_refusals_are_kept_and_round_trip() {
         let mut all = Refusals::default();
         let last = PRODUCERS_MAX as i64;
         for (offset, producer_id) in (0..).zip((0..last).chain([0, -1, last])) {

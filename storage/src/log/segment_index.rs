@@ -412,7 +412,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn truncated_records_are_not_among_the_least_bytes() {
+    fn size_lower_bound_excludes_truncated_records() {
         let mut segment = IndexedSegment::new(Offset(0));
         for batch in 0..4 {
             let position = batch * ENTRY_INTERVAL_BYTES;

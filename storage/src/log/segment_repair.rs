@@ -244,7 +244,7 @@ mod tests {
     use quorate_raft::{Epoch, EpochStart};
 
     #[test]
-    fn last_batch_of_the_active_segment_is_repaired_before_its_last_block() {
+    fn last_batch_of_the_active_segment_is_repaired_except_in_its_last_block() {
         let mut builder = BatchBuilder::produced();
         builder.push(NewRecord {
             timestamp: 1,

@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_forgets_bytes_on_both_sides_of_the_flushed_end() {
+    fn truncation_drops_both_flushed_and_unflushed_bytes() {
         let mut tail = tail();
         tail.on_flushed(Offset(3));
         tail.truncate(Offset(2));
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn stamped_batches_lie_side_by_side() {
+    fn appended_batches_are_contiguous_in_memory() {
         let mut tail = Tail::new(Offset(0), 1000);
         let a = tail.stamp(&[0; 80], Offset(0), Epoch(1));
         let b = tail.stamp(&[0; 80], Offset(1), Epoch(1));
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_stays_in_its_frame_only_if_it_fills_that() {
+    fn batch_is_cached_without_a_copy_only_if_it_fills_its_request_frame() {
         for (frame_bytes, stays) in [(100_100, true), (200_000, false)] {
             let batch = Bytes::from(vec![1; frame_bytes]).slice(..100_000);
             let address = batch.as_ptr();

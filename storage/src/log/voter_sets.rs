@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_sets_are_kept_and_a_truncation_takes_its_own() {
+    fn newest_voter_sets_are_kept_and_truncated_ones_are_dropped() {
         let mut sets = VoterSets::default();
         for offset in [2, 5, 6, 9] {
             let batch = batch(offset);
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn content_that_is_cut_off_is_none() {
+    fn truncated_voter_set_encoding_is_not_decoded() {
         let content = [batch(2), batch(5)].concat();
         for end in 1..content.len() {
             let whole = end == content.len() / 2;

@@ -350,7 +350,7 @@ mod tests {
     const CHUNK: usize = 8192;
 
     #[test]
-    fn it_finds_what_a_scanner_finds() {
+    fn read_ahead_returns_the_same_batches_as_a_scanner() {
         let whole = segment();
         assert!(whole.len() > 500_000);
         let all = whole.len() as u64;
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_that_cannot_be_read_is_told_of_in_its_place() {
+    fn unreadable_block_is_reported_at_its_position() {
         let whole = segment();
         let (disk, path) = (SimDisk::new(), Path::new("/d/0"));
         disk.put(path, &whole);

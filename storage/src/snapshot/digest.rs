@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn another_order_changes_the_hash_but_not_the_sum() {
+    fn reordered_content_changes_the_hash_but_not_the_unordered_sum() {
         let first = digest(&["a=1 ", "b=2 "]);
         let (reordered, changed) = (digest(&["b=2 a=1 "]), digest(&["a=1 b=3 "]));
         assert_eq!(digest(&["a=", "1 b=2 "]), first);
@@ -75,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sum_is_the_same_in_every_release() {
+    fn unordered_sum_is_stable_across_releases() {
         assert_eq!(digest(&["\0"]).byte_sum, 0xe220_a839_7b1d_cdaf);
     }
 }

@@ -102,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn newest_offset_of_each_key_is_known() {
+    fn map_returns_the_newest_offset_of_each_key() {
         let mut map = KeyMap::new(Offset(1000), 500);
         for offset in 1000..3000_i64 {
             map.insert(&(offset % 500).to_be_bytes(), Offset(offset));

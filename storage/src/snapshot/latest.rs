@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_that_stay_are_known_by_their_offsets() {
+    fn retained_records_are_tracked_by_offset() {
         let mut latest = Latest::new(Offset(1000));
         let stays = |offset: i64| offset % 3 == 0;
         (1000..1500)

@@ -69,7 +69,7 @@ mod tests {
     use crate::sim_disk::SimDisk;
 
     #[test]
-    fn vote_takes_the_room_if_the_reserve_is_gone() {
+    fn vote_write_uses_the_snapshot_reservation_if_the_reserve_file_is_gone() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
         disk.put(&dir.join(SNAPSHOT_RESERVE_NAME), &vec![0; 1 << 20]);
@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn as_much_room_is_kept_as_there_is() {
+    fn snapshot_reservation_is_limited_to_the_free_space() {
         let (disk, dir) = (SimDisk::new(), Path::new("/log"));
         disk.create_dir_all(dir).unwrap();
         let keep = |free: u64, held, wanted| {

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_stays_of_one_that_was_given_up() {
+    fn aborted_checkpoint_leaves_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let mut writer = CheckpointWriter::create(dir.path(), Offset(1), Epoch(1), 0).unwrap();
         writer.add(&data(0, 1)).unwrap();

@@ -488,7 +488,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_named_and_ends_the_list() {
+    fn corruption_is_reported_and_ends_the_dump() {
         let dir = tempfile::tempdir().unwrap();
         let mut content = std::fs::read(testdata("testraftserver-single-node.log")).unwrap();
         content[150] ^= 1;

@@ -142,7 +142,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn doubled_gap_leaves_out_twice_as_many_epochs() {
+    fn doubled_offset_gap_skips_twice_as_many_epochs() {
         let epoch = |gap| after_gap(OffsetAndEpoch::default(), gap).map(|start| start.epoch.0);
         assert_eq!([epoch(0), epoch(OFFSET_GAP)], [Some(100_000); 2]);
         assert_eq!(epoch(2 * OFFSET_GAP), Some(200_000));

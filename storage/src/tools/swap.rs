@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn swap_that_is_interrupted_after_any_rename_is_completed() {
+    fn log_swap_interrupted_after_any_rename_is_completed() {
         let meta = PARTITION_METADATA_NAME;
         let out = [meta, "z", "a"].map(|name| (name.to_owned(), format!("{OLD}/{name}")));
         let kept = [(OLD.to_owned(), "before-recover-1".to_owned())];

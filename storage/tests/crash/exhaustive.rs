@@ -18,17 +18,17 @@ use images::Budget;
 use workloads::{check_lost_ends, explore_all, scripts};
 
 #[test]
-fn every_crash_point_and_a_hundred_thousand_images() {
+fn every_crash_point_recovers_across_a_hundred_thousand_disk_images() {
     let tally = explore_all(&scripts(12), &Budget::FULL);
     assert!(tally.images + tally.of_recovery >= 100_000, "{tally:?}");
 }
 
 #[test]
-fn a_log_killed_at_any_operation_is_refused_without_its_newest_records() {
+fn log_killed_at_any_operation_is_refused_if_its_newest_records_are_missing() {
     check_lost_ends(&scripts(12), &Budget::FULL);
 }
 
 #[test]
-fn damage_to_any_byte_is_refused_or_harmless_or_to_the_newest_group() {
+fn damage_to_any_byte_is_refused_harmless_or_limited_to_the_last_write_group() {
     check_damage(1);
 }

@@ -73,7 +73,7 @@ fn nothing_flushed_is_lost_by_a_write_or_a_flush_that_fails() {
 }
 
 #[test]
-fn short_and_interrupted_writes_are_made_again() {
+fn short_and_interrupted_writes_are_retried() {
     for script in scripts() {
         let (writes, _, _) = run(&script, None, None).unwrap().disk.sim.counts();
         for nth in sample(writes) {
@@ -107,7 +107,7 @@ fn nothing_flushed_is_lost_on_a_disk_that_fills_up() {
 /// Checks recovery on a full disk. If it fails, the error must include the path, and a retry must
 /// succeed once space is freed.
 #[test]
-fn a_start_on_a_full_disk_says_where_and_harms_nothing() {
+fn start_on_a_full_disk_names_the_path_and_damages_nothing() {
     let mut started = 0;
     for script in scripts() {
         let ran = run(&script, None, None).unwrap();
@@ -129,7 +129,7 @@ fn a_start_on_a_full_disk_says_where_and_harms_nothing() {
 }
 
 #[test]
-fn a_start_that_cannot_read_says_what_and_changes_nothing_that_matters() {
+fn start_with_a_read_error_reports_it_and_preserves_the_log() {
     for script in scripts() {
         let ran = run(&script, None, None).unwrap();
         let whole = ran.disk.duplicate();

@@ -11,12 +11,12 @@ use crate::common::{all_files, dir};
 use quorate_storage::sim_disk::{FlushFault, WriteFault};
 
 #[test]
-fn damage_is_refused_or_harmless_or_to_the_newest_group() {
+fn damage_is_refused_harmless_or_limited_to_the_last_write_group() {
     check_damage(311);
 }
 
 #[test]
-fn marks_that_are_ignored_are_found() {
+fn mutant_that_ignores_recovery_marks_is_detected() {
     let mut logs = logs(Some(Mistake::MarksAreIgnored));
     logs.retain(|log| !log.is_closed);
     let silent = damage_all(&logs, 311, &mut Table::new());
@@ -26,7 +26,7 @@ fn marks_that_are_ignored_are_found() {
 
 /// Overwrites one segment with another, so that the file name and all checksums remain valid.
 #[test]
-fn a_segment_in_the_place_of_another_is_refused() {
+fn segment_replaced_by_another_segment_is_refused() {
     for log in logs(None) {
         let files = all_files(&log.disk.sim, &dir());
         let segments: Vec<_> = files
@@ -85,7 +85,7 @@ fn scripts() -> [Script; 2] {
 }
 
 #[test]
-fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
+fn lost_or_misdirected_write_loses_at_most_the_last_write_group() {
     for script in scripts() {
         let whole = run(&script, None, None).unwrap().disk.sim;
         let mut rng = rng(script.seed, 8);
@@ -111,7 +111,7 @@ fn a_write_that_is_lost_or_strays_costs_no_more_than_the_newest_group() {
 /// The disk reports a flush as successful without persisting the data, which violates assumption D1
 /// in docs/log.md. The newest write group may be lost, but no wrong data may be served.
 #[test]
-fn a_flush_that_lies_costs_no_more_than_the_newest_group() {
+fn falsely_acknowledged_flush_loses_at_most_the_last_write_group() {
     for script in scripts() {
         let whole = run(&script, None, None).unwrap().disk.sim;
         for nth in 1..=whole.counts().1 {

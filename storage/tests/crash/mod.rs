@@ -29,13 +29,13 @@ use workloads::{check_lost_ends, explore_all, scripts};
 /// Conformance 295. After a crash, recovery finds every flushed batch and never brings back a
 /// truncated one.
 #[test]
-fn a_crash_after_any_operation_loses_nothing_flushed_and_brings_nothing_back() {
+fn crash_after_any_operation_keeps_flushed_records_and_revives_no_truncated_ones() {
     let tally = explore_all(&scripts(2), &Budget::SAMPLE);
     assert!(tally.images + tally.of_recovery > 1000, "{tally:?}");
 }
 
 #[test]
-fn a_killed_log_without_its_newest_records_is_refused() {
+fn killed_log_is_refused_if_its_newest_records_are_missing() {
     check_lost_ends(&scripts(2), &Budget::SAMPLE);
 }
 
@@ -49,51 +49,51 @@ fn is_found(mistake: Mistake) {
 }
 
 #[test]
-fn a_truncation_that_does_not_cut_is_found() {
+fn mutant_that_skips_file_truncation_is_detected() {
     is_found(Mistake::NothingIsCut);
 }
 
 #[test]
-fn a_prepared_segment_that_is_not_zeroed_is_found() {
+fn mutant_that_skips_zeroing_a_preallocated_segment_is_detected() {
     is_found(Mistake::NothingIsZeroed);
 }
 
 #[test]
-fn a_directory_that_is_not_flushed_is_found() {
+fn mutant_that_skips_the_directory_flush_is_detected() {
     is_found(Mistake::DirectoriesAreNotFlushed);
 }
 
 #[test]
-fn recovery_that_reports_what_is_not_durable_is_found() {
+fn mutant_whose_recovery_reports_undurable_records_is_detected() {
     is_found(Mistake::RecoveryDoesNotFlush);
 }
 
 #[test]
-fn a_tail_block_in_flight_twice_is_found() {
+fn mutant_with_concurrent_writes_of_the_tail_block_is_detected() {
     is_found(Mistake::TailIsWrittenTwice);
 }
 
 #[test]
-fn a_flush_that_overtakes_its_write_is_found() {
+fn mutant_whose_flush_overtakes_its_write_is_detected() {
     is_found(Mistake::FlushOvertakesWrite);
 }
 
 #[test]
-fn an_earlier_flush_that_counts_is_found() {
+fn mutant_that_credits_a_write_to_an_earlier_flush_is_detected() {
     is_found(Mistake::EarlierFlushCounts);
 }
 
 #[test]
-fn marks_that_overwrite_the_last_durable_one_are_found() {
+fn mutant_that_overwrites_the_last_durable_recovery_mark_is_detected() {
     is_found(Mistake::MarksHaveTwoSlots);
 }
 
 #[test]
-fn a_mark_that_vouches_for_what_is_not_durable_is_found() {
+fn mutant_whose_recovery_mark_covers_undurable_data_is_detected() {
     is_found(Mistake::MarkVouchesTooEarly);
 }
 
 #[test]
-fn a_flush_of_an_old_generation_that_counts_is_found() {
+fn mutant_that_accepts_a_flush_from_before_a_truncation_is_detected() {
     is_found(Mistake::OldGenerationCounts);
 }

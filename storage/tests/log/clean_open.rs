@@ -127,7 +127,7 @@ fn read_by_open(disk: SimDisk) -> u64 {
 }
 
 #[test]
-fn a_log_that_was_closed_cleanly_is_not_read() {
+fn cleanly_closed_log_opens_without_a_scan() {
     let (small, _) = closed_log(100);
     let (large, batches) = closed_log(2000);
     let found = open(&large.duplicate(), config(SEGMENT)).unwrap();
@@ -146,7 +146,7 @@ fn a_log_that_was_closed_cleanly_is_not_read() {
 }
 
 #[test]
-fn a_log_opened_without_reading_goes_on_as_any_other() {
+fn log_opened_without_a_scan_works_normally() {
     let (disk, mut batches) = closed_log(300);
     for round in 0..4 {
         let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -174,7 +174,7 @@ fn a_log_opened_without_reading_goes_on_as_any_other() {
 /// Kafka may append to a log that Quorate closed cleanly. Recovery recognizes this by the
 /// `.snapshot` files that Kafka writes whenever it opens a log.
 #[test]
-fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
+fn records_that_kafka_appended_after_a_clean_stop_are_recovered() {
     let (disk, mut batches) = closed_log(100);
     let theirs: Vec<_> = (100..110)
         .map(|offset| batch(Offset(offset), Epoch(7), 1000, 1))
@@ -205,7 +205,7 @@ fn what_kafka_appended_after_a_clean_stop_is_taken_over() {
 
 /// Removing, truncating, extending or adding one of the log's files forces a full scan.
 #[test]
-fn whatever_is_not_as_it_was_left_makes_everything_be_read() {
+fn any_change_since_the_clean_stop_forces_a_full_scan() {
     let (disk, batches) = closed_log(300);
     let is_trusted = |image: &SimDisk, what: &str| {
         let before = all_files(image, &dir());
@@ -302,7 +302,7 @@ fn assert_read_around(driver: &Driver<SimDisk>, batches: &[StampedBatch], bad: u
 }
 
 #[test]
-fn a_batch_that_rotted_in_a_log_that_was_not_read_is_never_given_out() {
+fn corrupt_batch_in_an_unscanned_log_is_never_served() {
     let (disk, batches) = closed_log(300);
     for at in [0, 7, 8, 11, 12, 15, 16, 17, 21, 30, 60, 61, 500, 999] {
         let image = disk.duplicate();
@@ -317,7 +317,7 @@ fn a_batch_that_rotted_in_a_log_that_was_not_read_is_never_given_out() {
 }
 
 #[test]
-fn the_epoch_of_what_is_read_must_be_the_logs() {
+fn read_refuses_a_batch_whose_epoch_contradicts_the_log() {
     let (disk, _) = closed_log(300);
     // The second epoch begins at 150.
     for (offset, epoch) in [(149, 2), (150, 1), (100, 0), (200, 3)] {
@@ -346,7 +346,7 @@ fn the_epoch_of_what_is_read_must_be_the_logs() {
 }
 
 #[test]
-fn a_batch_in_anothers_place_is_never_given_out() {
+fn misplaced_batch_is_never_served() {
     let (disk, _) = closed_log(300);
     let first = disk.content(&log_path(0)).unwrap();
     disk.edit(&log_path(65), |bytes| *bytes = first);
@@ -367,7 +367,7 @@ fn a_batch_in_anothers_place_is_never_given_out() {
 
 /// A corrupt index may slow reads down, but must not change their results.
 #[test]
-fn an_index_is_believed_only_where_it_is_right() {
+fn wrong_index_entries_are_not_trusted() {
     let (disk, batches) = closed_log(300);
     let mut rng = Rng(5);
     let whole = disk.content(&index_path(65)).unwrap();
@@ -392,7 +392,7 @@ fn an_index_is_believed_only_where_it_is_right() {
 }
 
 #[test]
-fn what_is_known_of_producers_outlives_a_clean_stop() {
+fn producer_state_survives_a_clean_stop() {
     let disk = SimDisk::new();
     let mut opened = open_log(disk.clone(), config(SEGMENT), common::QUORUM_EPOCH).unwrap();
     for number in 0..200 {
@@ -446,7 +446,7 @@ fn a_clean_stop_leaves_the_next_segment_ready() {
 }
 
 #[test]
-fn a_spare_that_cannot_be_read_is_made_anew() {
+fn unreadable_spare_segment_is_recreated() {
     let (disk, batches) = closed_log(20);
     let spare = dir().join("segment.spare");
     let bytes = disk.content(&spare).unwrap().len() as u64;

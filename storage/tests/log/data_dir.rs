@@ -10,13 +10,13 @@ fn real_dir() -> tempfile::TempDir {
 }
 
 #[test]
-fn a_directory_that_is_not_there_is_named() {
+fn missing_directory_is_named_in_the_error() {
     let error = check_data_dir(Path::new("/no/such/dir")).unwrap_err();
     assert!(error.to_string().contains("/no/such/dir"), "{error}");
 }
 
 #[test]
-fn a_second_lock_is_refused_and_the_content_of_the_file_never_matters() {
+fn second_lock_is_refused_regardless_of_the_lock_files_content() {
     let dir = real_dir();
     std::fs::write(dir.path().join(".lock"), "garbage of another process").unwrap();
     let lock = lock_dir(dir.path()).unwrap();

@@ -76,7 +76,7 @@ fn votes_and_restarts_need_no_free_block() {
 }
 
 #[test]
-fn a_restart_replaces_a_segment_that_is_used_up_by_the_spare() {
+fn restart_replaces_a_full_segment_with_the_spare_segment() {
     let (disk, mut driver) = log_on_full_disk();
     driver.append(1, 58_000, 2);
     driver.run_until_idle().unwrap();
@@ -88,7 +88,7 @@ fn a_restart_replaces_a_segment_that_is_used_up_by_the_spare() {
 }
 
 #[test]
-fn a_trim_that_found_no_space_waits_for_the_retry_and_then_reports_space() {
+fn trim_on_a_full_disk_waits_for_a_retry_and_then_reports_free_space() {
     let (disk, mut driver) = log_on_full_disk();
     disk.limit_room(None);
     driver.fill(1, 20, 4000);

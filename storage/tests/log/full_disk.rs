@@ -52,7 +52,7 @@ fn take_all_room(disk: &SimDisk) {
 }
 
 #[test]
-fn a_full_disk_is_noticed_when_the_next_segment_is_prepared_and_what_fits_is_still_written() {
+fn full_disk_is_detected_at_preallocation_and_appends_that_fit_still_succeed() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     let events = roll_once(&mut driver);
     assert_eq!(count(&events, LogEvent::DiskFull), 1);
@@ -68,7 +68,7 @@ fn a_full_disk_is_noticed_when_the_next_segment_is_prepared_and_what_fits_is_sti
 }
 
 #[test]
-fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
+fn appends_beyond_the_active_segment_wait_until_space_is_freed() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     let mut sent = 0;
@@ -98,7 +98,7 @@ fn appends_beyond_the_active_segment_wait_and_go_on_when_there_is_room() {
 }
 
 #[test]
-fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
+fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_space() {
     let (disk, mut driver) = nearly_full(0);
     // Also take away the space that sealing the segment will free.
     disk.limit_room(Some(disk.used_room() - RESERVE / 2));
@@ -127,7 +127,7 @@ fn old_segments_are_removed_while_the_indexes_of_a_segment_wait_for_room() {
 }
 
 #[test]
-fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
+fn new_epoch_begins_on_a_full_disk_using_the_reserve_file() {
     let (disk, mut driver) = nearly_full(0);
     disk.remove(&file("leader-epoch-checkpoint.spare")).unwrap();
     take_all_room(&disk);
@@ -146,7 +146,7 @@ fn a_new_epoch_begins_on_a_full_disk_by_the_reserve() {
 }
 
 #[test]
-fn a_vote_is_kept_on_a_full_disk_by_the_reserve_time_after_time() {
+fn votes_are_repeatedly_persisted_on_a_full_disk_using_the_reserve_file() {
     let (disk, _driver) = nearly_full(0);
     disk.remove(&file("quorum-state.spare")).unwrap();
     for epoch in 5..25 {
@@ -163,7 +163,7 @@ fn a_vote_is_kept_on_a_full_disk_by_the_reserve_time_after_time() {
 }
 
 #[test]
-fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_room() {
+fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_space() {
     let (disk, mut driver) = nearly_full(0);
     disk.remove(&file("leader-epoch-checkpoint.spare")).unwrap();
     disk.remove(&file("space.reserve")).unwrap();
@@ -190,7 +190,7 @@ fn without_the_reserve_a_new_epoch_waits_and_begins_when_there_is_room() {
 }
 
 #[test]
-fn a_failed_flush_stays_final_on_a_full_disk_too() {
+fn failed_flush_is_fatal_on_a_full_disk_too() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     driver.append(1, 4000, 1);
@@ -202,7 +202,7 @@ fn a_failed_flush_stays_final_on_a_full_disk_too() {
 }
 
 #[test]
-fn a_full_disk_at_the_write_of_a_group_is_final() {
+fn full_disk_during_a_group_write_is_fatal() {
     let (disk, mut driver) = nearly_full(0);
     driver.append(1, 500, 1);
     disk.fail_write(1, std::io::ErrorKind::StorageFull);
@@ -215,7 +215,7 @@ fn a_full_disk_at_the_write_of_a_group_is_final() {
 }
 
 #[test]
-fn a_cut_into_a_sealed_segment_waits_for_room_and_is_done_then() {
+fn truncation_into_a_sealed_segment_waits_for_free_space() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     let end = driver.writer.flushed_end();
@@ -234,7 +234,7 @@ fn a_cut_into_a_sealed_segment_waits_for_room_and_is_done_then() {
 }
 
 #[test]
-fn a_log_that_waits_for_room_can_be_closed_and_keeps_all_that_is_flushed() {
+fn a_log_that_waits_for_space_can_be_closed_and_keeps_all_that_is_flushed() {
     let (disk, mut driver) = nearly_full(16 * 1024);
     roll_once(&mut driver);
     while driver.writer.unflushed_bytes() == 0 {
@@ -261,7 +261,7 @@ fn closed_without_spare() -> (SimDisk, Offset) {
 }
 
 #[test]
-fn a_start_with_only_the_reserve_takes_a_small_segment() {
+fn start_with_only_the_reserve_file_free_uses_a_small_segment() {
     let (disk, end) = closed_without_spare();
     let opened = open(&disk, config(SEGMENT)).unwrap().opened;
     assert_eq!(opened.log_end, end);
@@ -270,7 +270,7 @@ fn a_start_with_only_the_reserve_takes_a_small_segment() {
 }
 
 #[test]
-fn a_start_without_room_names_the_bytes_and_leaves_the_log_as_it_is() {
+fn start_without_space_reports_the_bytes_needed_and_leaves_the_log_unchanged() {
     let (disk, batches) = closed_without_spare();
     disk.remove(&file("space.reserve")).unwrap();
     take_all_room(&disk);
@@ -327,7 +327,7 @@ fn a_crash_at_any_operation_on_a_full_disk_loses_nothing_that_was_flushed() {
 }
 
 #[test]
-fn reserved_room_changes_nothing_that_is_read() {
+fn reserved_space_does_not_affect_reads() {
     let disk = SimDisk::new();
     disk.create_dir_all(&dir()).unwrap();
     let written = disk.open(&file("f"), OpenMode::Create).unwrap();

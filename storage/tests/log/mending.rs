@@ -68,7 +68,7 @@ fn start(disk: &SimDisk, other: &mut FakePeer) -> Result<Driver<SimDisk>, Mended
 }
 
 #[test]
-fn changed_bytes_in_every_batch_come_back_and_no_record_is_lost() {
+fn corruption_in_every_batch_is_repaired_without_losing_records() {
     let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
     let records = own.read_all();
     for offset in 0..13 {
@@ -86,7 +86,7 @@ fn changed_bytes_in_every_batch_come_back_and_no_record_is_lost() {
 }
 
 #[test]
-fn missing_and_short_segments_come_back_after_a_clean_stop() {
+fn missing_and_short_segments_are_repaired_after_a_clean_stop() {
     let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
     let (disk, records) = (own.disk.clone(), own.read_all());
     own.close();
@@ -97,7 +97,7 @@ fn missing_and_short_segments_come_back_after_a_clean_stop() {
 }
 
 #[test]
-fn records_of_another_epoch_and_a_lost_end_change_nothing() {
+fn repair_changes_nothing_for_a_mismatched_epoch_or_a_lost_log_tail() {
     let disk = log_of(1, 13).disk;
     disk.flip(&log_path(5), 1_000, 0x10);
     let files = all_files(&disk, &dir());
@@ -120,7 +120,7 @@ fn records_of_another_epoch_and_a_lost_end_change_nothing() {
 }
 
 #[test]
-fn records_that_the_others_have_removed_are_replaced_only_by_a_snapshot_that_covers_them() {
+fn records_removed_by_peers_are_replaced_only_by_a_covering_snapshot() {
     let compacted = |count| {
         let mut other = fake_peer(1, count);
         let policy = CleanupPolicy {

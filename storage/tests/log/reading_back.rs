@@ -135,7 +135,7 @@ fn voters(rng: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn retention_reads_only_from_the_last_point_of_the_outline_also_after_truncations() {
+fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
     let (mut log, mut rng, mut before) = (Log::new(), Rng(1), None);
     for round in 1..12 {
         log.fill(300, &mut rng);
@@ -156,7 +156,7 @@ fn retention_reads_only_from_the_last_point_of_the_outline_also_after_truncation
 }
 
 #[test]
-fn snapshot_at_a_check_of_the_state_reads_only_records_from_before_the_start() {
+fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
     let (mut log, mut rng, mut before) = (Log::new(), Rng(2), None);
     log.fill(100, &mut rng);
     log.outline.restart(log.end());
@@ -171,7 +171,7 @@ fn snapshot_at_a_check_of_the_state_reads_only_records_from_before_the_start() {
 }
 
 #[test]
-fn outline_does_not_let_a_record_without_a_timestamp_expire() {
+fn checkpoints_do_not_let_a_record_without_a_timestamp_expire() {
     let (mut log, mut rng) = (Log::new(), Rng(3));
     log.fill(200, &mut rng);
     let untimed = log.end();
@@ -182,7 +182,7 @@ fn outline_does_not_let_a_record_without_a_timestamp_expire() {
 }
 
 #[test]
-fn compaction_reads_once_what_it_holds_and_gives_the_same_with_less_memory() {
+fn compaction_reads_buffered_data_once_and_gives_the_same_result_with_less_memory() {
     let mut log = Log::new();
     log.fill(600, &mut Rng(4));
     let one_pass = log.plan(None, Cleanup::Delete, -1);

@@ -96,7 +96,7 @@ fn large_batches_are_read_once_in_steps_of_256_kib() {
 }
 
 #[test]
-fn only_large_reads_of_consumers_may_wait() {
+fn only_large_consumer_reads_may_be_deferred() {
     let (driver, _) = three_segments();
     let (from, below) = (Offset(0), Offset(25));
     let of_consumer = |bytes| driver.index.plan_for_consumer(from, bytes, below).unwrap();
@@ -149,7 +149,7 @@ fn a_read_that_was_planned_before_a_truncation_never_gives_other_records() {
 }
 
 #[test]
-fn a_damaged_batch_is_named_and_not_given_out() {
+fn damaged_batch_is_reported_and_not_served() {
     let (driver, _) = three_segments();
     driver.disk.edit(&log_path(0), |bytes| bytes[2150] ^= 1);
     assert_eq!(read(&driver, 0, 2100, 100), [0, 1, 2]);
@@ -174,7 +174,7 @@ fn the_index_stays_sparse_and_finds_every_batch() {
 }
 
 #[test]
-fn the_disk_is_read_once_for_each_plan() {
+fn each_read_plan_needs_one_disk_read() {
     let mut driver = open(&SimDisk::new(), config(1 << 20)).unwrap();
     driver.fill(1, 400, 1000);
     for (from, max_bytes) in (0..400)
@@ -234,7 +234,7 @@ fn a_log_on_real_files_is_written_read_verified_and_dumped() {
 }
 
 #[test]
-fn quorum_state_is_replaced_as_a_whole_and_never_guessed_at() {
+fn quorum_state_is_replaced_atomically_and_refused_if_damaged() {
     use quorate_raft::{ElectionState, ReplicaKey};
     use quorate_storage::Disk;
     let disk = SimDisk::new();
@@ -272,7 +272,7 @@ fn quorum_state_is_replaced_as_a_whole_and_never_guessed_at() {
 }
 
 #[test]
-fn dump_names_zeros_in_a_finished_segment() {
+fn dump_reports_zeros_in_a_sealed_segment() {
     let home = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let path = home.path().join("topic-0");
     open(&FileDisk, config_in(path.clone(), 64 * 1024))

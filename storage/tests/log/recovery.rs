@@ -81,7 +81,7 @@ fn a_new_directory_becomes_an_empty_log() {
 
 /// Simulates a torn write by zeroing a suffix of the last batch.
 #[test]
-fn a_last_batch_that_is_zero_from_any_byte_on_is_cut_off() {
+fn last_batch_zeroed_from_any_byte_on_is_truncated() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
     let start = 1600;
     for length in (0..5000).step_by(7).chain(4990..4999) {
@@ -129,7 +129,7 @@ fn docs_show_the_real_refusal_of_a_corrupt_log() {
 /// Checks that recovery truncates garbage past the last write whose recovery metadata reached the
 /// disk. Data there was never acknowledged.
 #[test]
-fn garbage_that_no_mark_vouches_for_is_cut_off() {
+fn garbage_beyond_the_last_recovery_mark_is_truncated() {
     let (disk, mut batches) = crashed_with(&[700, 900]);
     let old = disk.content(&log_path(0)).unwrap();
     let mut driver = open(&disk.duplicate(), config(SEGMENT)).unwrap();
@@ -190,7 +190,7 @@ fn a_killed_log_whose_last_segment_is_missing_or_empty_is_refused() {
 }
 
 #[test]
-fn a_killed_log_whose_last_segment_is_an_older_copy_is_refused_once_the_end_was_noted() {
+fn stale_copy_of_the_last_segment_is_refused_once_the_log_end_was_checkpointed() {
     let (disk, _) = crashed_with(&[700, 900]);
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(1, 2, 700);
@@ -207,7 +207,7 @@ fn a_killed_log_whose_last_segment_is_an_older_copy_is_refused_once_the_end_was_
 
 /// Release 0.2.0 does not write `quorate-end.tmp`, and its logs must still open.
 #[test]
-fn a_log_without_a_note_opens_when_its_last_segment_is_sealed() {
+fn log_without_an_end_checkpoint_opens_if_its_last_segment_is_sealed() {
     let (disk, batches) = crashed_with(&[700, 900]);
     disk.remove(&dir().join("quorate-end.tmp")).unwrap();
     disk.edit(&log_path(0), |bytes| bytes.truncate(1600));
@@ -218,7 +218,7 @@ fn a_log_without_a_note_opens_when_its_last_segment_is_sealed() {
 /// Checks that recovery rejects a shortened active segment. A crash cannot cause this, because the
 /// file's full length was made durable before its first use.
 #[test]
-fn a_killed_log_whose_last_segment_is_cut_anywhere_is_refused() {
+fn a_killed_log_whose_last_segment_is_truncated_anywhere_is_refused() {
     let (disk, batches) = crashed_with(&[700, 900, 5000]);
     for length in (1..5000).step_by(61) {
         let image = disk.duplicate();
@@ -235,7 +235,7 @@ fn a_killed_log_whose_last_segment_is_cut_anywhere_is_refused() {
 }
 
 #[test]
-fn a_segment_that_is_full_to_the_last_byte_is_no_empty_one() {
+fn completely_full_segment_is_not_mistaken_for_an_empty_one() {
     for missing in [0, 1, 61, 4096] {
         let sizes = [20_000, 20_000, SEGMENT as usize - 40_000 - missing];
         let (disk, mut batches) = crashed_with(&sizes);
@@ -288,7 +288,7 @@ fn batches_behind_a_missing_block_of_the_same_group_are_dropped() {
 /// Checks recovery for every subset of an unflushed write's sectors that a crash could persist,
 /// including the sectors of its recovery metadata.
 #[test]
-fn any_part_of_an_unflushed_group_leaves_a_prefix_of_it() {
+fn partly_written_group_recovers_to_a_prefix() {
     let (disk, before) = crashed_with(&[700]);
     let mut driver = open(&disk.duplicate(), config(SEGMENT)).unwrap();
     // Every image below is a separate copy of this log.
@@ -410,7 +410,7 @@ fn a_cleanly_closed_log_must_be_whole_and_end_where_it_was_closed() {
 }
 
 #[test]
-fn an_epoch_that_quorum_state_does_not_know_is_refused() {
+fn log_epoch_ahead_of_quorum_state_is_refused() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(3, 1, 700);
@@ -461,7 +461,7 @@ fn quorum_state_far_ahead_of_the_log_is_refused_unless_the_log_is_empty() {
 }
 
 #[test]
-fn an_epoch_outside_the_crc_must_be_what_the_checkpoint_says() {
+fn batch_epoch_must_match_the_epoch_checkpoint() {
     let (disk, _) = crashed_with(&[700, 700, 700]);
     disk.edit(&log_path(0), |bytes| bytes[1400 + 15] = 2);
     // This is the newest write group, but it is not torn: the block matches neither its old nor its
@@ -487,7 +487,7 @@ fn a_directory_of_another_topic_is_refused() {
 }
 
 #[test]
-fn state_files_that_are_not_whole_are_refused_by_name() {
+fn incomplete_state_files_are_refused_and_named() {
     for name in [
         "leader-epoch-checkpoint",
         "quorate-log",
@@ -511,7 +511,7 @@ fn state_files_that_are_not_whole_are_refused_by_name() {
 }
 
 #[test]
-fn a_log_that_lost_its_identity_is_not_taken_for_kafkas() {
+fn log_that_lost_its_identity_file_is_not_mistaken_for_a_kafka_log() {
     let (disk, _) = crashed_with(&[700]);
     disk.remove(&dir().join("quorate-log")).unwrap();
     let error = open(&disk, config(SEGMENT)).map(|_| ()).unwrap_err();
@@ -564,7 +564,7 @@ fn a_directory_written_by_kafka_is_taken_over() {
 /// Kafka does not flush before it responds, and truncates its last segment at the first bad batch.
 /// Quorate does the same only for a log written by Kafka.
 #[test]
-fn kafkas_last_segment_is_cut_at_its_first_bad_batch() {
+fn kafkas_last_segment_is_truncated_at_its_first_bad_batch() {
     let disk = kafkas_directory();
     disk.edit(&log_path(0), |bytes| bytes[40_000] ^= 1);
     let driver = open(&disk, config(SEGMENT)).unwrap();
@@ -578,7 +578,7 @@ fn kafkas_last_segment_is_cut_at_its_first_bad_batch() {
 /// Conformance 291. A log that starts after offset 0 opens only if a complete snapshot covers the
 /// earlier records.
 #[test]
-fn a_log_that_begins_later_needs_a_snapshot() {
+fn log_with_a_nonzero_start_offset_needs_a_snapshot() {
     let disk = SimDisk::new();
     disk.create_dir_all(&dir()).unwrap();
     let mut builder = BatchBuilder::new(Offset(50), Epoch(1));
@@ -621,7 +621,7 @@ fn a_log_that_begins_later_needs_a_snapshot() {
 }
 
 #[test]
-fn a_log_of_ours_without_its_first_segment_is_refused_whatever_snapshot_there_is() {
+fn quorate_log_without_its_first_segment_is_refused_despite_any_snapshot() {
     let (disk, _) = crashed_with(&[700, 900]);
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(1, 2, 700);
@@ -652,7 +652,7 @@ fn a_log_of_ours_without_its_first_segment_is_refused_whatever_snapshot_there_is
 /// Checks that recovery does not mistake a crafted record at the end of a sealed segment for its
 /// own metadata. Valid metadata contains the log's random ID, which clients do not know.
 #[test]
-fn a_record_that_looks_like_a_mark_makes_no_segment_active() {
+fn record_that_resembles_a_recovery_mark_does_not_make_its_segment_active() {
     use quorate_format::{LogIdentity, Mark};
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
@@ -671,7 +671,7 @@ fn a_record_that_looks_like_a_mark_makes_no_segment_active() {
 }
 
 #[test]
-fn a_start_that_cannot_write_says_where_and_works_again_later() {
+fn start_with_a_write_error_names_the_path_and_succeeds_later() {
     let (disk, batches) = crashed_with(&[700, 900]);
     let full = disk.duplicate();
     full.fail_write(2, io::ErrorKind::StorageFull);

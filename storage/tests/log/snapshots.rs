@@ -167,7 +167,7 @@ fn snapshot_has_the_newest_record_of_each_key_at_its_own_offset() {
 }
 
 #[test]
-fn deletions_stay_for_as_long_as_the_policy_says() {
+fn tombstones_are_kept_for_the_configured_retention() {
     let disk = SimDisk::new();
     let mut rng = Rng(6);
     let mut driver = open(&disk, config(64 * 1024)).unwrap();
@@ -221,7 +221,7 @@ fn snapshot_ends_where_the_keys_do_not_fit_into_memory_any_more() {
 
 /// Conformance 296. Both `retention.bytes` and `retention.ms` cause old segments to be removed.
 #[test]
-fn old_segments_go_by_size_and_by_age() {
+fn old_segments_are_removed_by_size_and_by_age() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     driver.fill(1, 40, 3000);
@@ -255,7 +255,7 @@ fn old_segments_go_by_size_and_by_age() {
 }
 
 #[test]
-fn old_segment_takes_no_newer_records_of_the_snapshot_with_it() {
+fn expiring_an_old_segment_keeps_newer_records_in_the_snapshot() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     // These timestamps are above 1,000, and those of the later batches are below.
@@ -278,7 +278,7 @@ fn old_segment_takes_no_newer_records_of_the_snapshot_with_it() {
 /// Conformance 290. A downloaded snapshot replaces a shorter log, which then continues at the
 /// snapshot's end offset.
 #[test]
-fn log_that_a_snapshot_replaces_goes_on_behind_it() {
+fn log_replaced_by_a_snapshot_continues_at_its_end_offset() {
     let disk = SimDisk::new();
     let mut rng = Rng(8);
     let mut leader = open(&disk, config(16 * 1024)).unwrap();
@@ -360,7 +360,7 @@ fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
 /// Conformance 298. A corrupt or truncated snapshot download is rejected. A log that depends on a
 /// truncated snapshot fails to open.
 #[test]
-fn damaged_snapshot_is_not_taken() {
+fn damaged_snapshot_is_refused() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(16 * 1024)).unwrap();
     update(&mut driver, &mut State::new(), 1, 50, &mut Rng(9));
@@ -407,7 +407,7 @@ fn damaged_snapshot_is_not_taken() {
 /// Conformance 292. No state is lost by a crash at any disk operation while creating a snapshot and
 /// then trimming or replacing the log.
 #[test]
-fn crash_at_any_operation_leaves_the_whole_state() {
+fn crash_at_any_operation_preserves_the_whole_state() {
     let mut rng = Rng(10);
     let begin = SimDisk::new();
     let mut driver = open(&begin, config(16 * 1024)).unwrap();
@@ -514,7 +514,7 @@ fn offsets_of_groups_outlive_their_records_under_both_policies() {
 }
 
 #[test]
-fn search_by_time_finds_the_same_record_as_a_look_at_all() {
+fn timestamp_search_matches_a_full_scan() {
     for seed in 1..6 {
         let (disk, mut rng) = (SimDisk::new(), Rng(seed));
         let mut driver = open(&disk, config(32 * 1024)).unwrap();

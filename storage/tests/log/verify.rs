@@ -43,7 +43,7 @@ fn verify(dir: &Path) -> Result<quorate_storage::VerifyReport, VerifyFault> {
 }
 
 #[test]
-fn a_sound_log_is_sound_closed_cleanly_or_not() {
+fn intact_log_verifies_whether_or_not_it_was_closed_cleanly() {
     for is_clean in [true, false] {
         let (_home, dir) = log(is_clean);
         let report = verify(&dir).unwrap();
@@ -218,7 +218,7 @@ fn with_another_manifest(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn each_kind_of_damage_is_named_with_file_and_place() {
+fn each_kind_of_damage_is_reported_with_file_and_position() {
     let (_home, dir) = log(true);
     let mut wrong = Vec::new();
     for (name, damage, position, words) in DAMAGE {
@@ -242,7 +242,7 @@ fn each_kind_of_damage_is_named_with_file_and_place() {
 }
 
 #[test]
-fn lost_end_of_a_killed_log_is_named() {
+fn lost_tail_of_a_killed_log_is_reported() {
     let (_home, dir) = log(false);
     let last = dir.join("00000000000000000260.log");
     let whole = fs::read(&last).unwrap();
@@ -259,7 +259,7 @@ fn lost_end_of_a_killed_log_is_named() {
 }
 
 #[test]
-fn files_that_are_gone_are_missed() {
+fn missing_files_are_reported() {
     for name in [
         SEGMENT,
         "00000000000000000000.index",
@@ -276,7 +276,7 @@ fn files_that_are_gone_are_missed() {
 
 /// The newest indexes may be missing after a crash, because recovery rebuilds them.
 #[test]
-fn indexes_that_a_crash_cut_off_are_no_fault_and_older_ones_are() {
+fn truncated_indexes_are_tolerated_only_for_the_newest_segments_after_a_crash() {
     let (_home, dir) = log(false);
     fs::remove_file(dir.join("00000000000000000195.index")).unwrap();
     assert!(verify(&dir).is_ok());
@@ -290,7 +290,7 @@ fn indexes_that_a_crash_cut_off_are_no_fault_and_older_ones_are() {
 
 /// The newest indexes may be missing after a clean shutdown on a full disk.
 #[test]
-fn indexes_that_a_full_disk_did_not_take_are_no_fault() {
+fn indexes_missing_because_of_a_full_disk_are_tolerated() {
     let (_home, dir) = log(true);
     let marker = dir.join(".quorate_cleanshutdown");
     let text = fs::read_to_string(&marker).unwrap();
@@ -301,7 +301,7 @@ fn indexes_that_a_full_disk_did_not_take_are_no_fault() {
 }
 
 #[test]
-fn progress_is_told_and_ends_at_the_end() {
+fn progress_is_reported_up_to_the_total() {
     let (_home, dir) = log(true);
     let mut told = Vec::new();
     verify_dir(&dir, &mut |_, bytes| told.push(bytes)).unwrap();

@@ -73,7 +73,7 @@ fn voters_are_found_after_a_clean_stop_and_after_a_crash() {
 }
 
 #[test]
-fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
+fn voter_set_in_a_torn_batch_with_a_wrong_offset_is_ignored() {
     let segment = dir().join("00000000000000000000.log");
     let last = voters_batch(Offset(2), Epoch(1), 7, false, &voters(&[1, 2]));
     let write = |filler| {
@@ -96,7 +96,7 @@ fn voters_of_a_torn_batch_with_a_wrong_offset_do_not_count() {
 }
 
 #[test]
-fn identity_says_it_before_the_log_does() {
+fn identity_file_declares_dynamic_voters_before_the_log_contains_them() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     driver.fill(1, 3, 900);
@@ -115,7 +115,7 @@ fn identity_says_it_before_the_log_does() {
 }
 
 #[test]
-fn first_voters_are_those_that_the_quorum_was_formatted_with() {
+fn initial_voters_are_those_given_at_format_time() {
     let disk = SimDisk::new();
     let named = voters_batch(Offset(1), Epoch(0), 0, true, &voters(&[5]));
     let mut footer = snapshot_footer_batch(0);

@@ -38,7 +38,7 @@ fn with_group_in_flight() -> common::Driver<SimDisk> {
 }
 
 #[test]
-fn what_is_appended_while_a_group_is_in_flight_becomes_one_group() {
+fn appends_during_an_in_flight_write_form_one_write_group() {
     let mut driver = with_group_in_flight();
     for tag in 0..8 {
         driver.append(1, 700, tag);
@@ -55,7 +55,7 @@ fn what_is_appended_while_a_group_is_in_flight_becomes_one_group() {
 /// A write group that is not full waits for the previous flush, so that more batches can share its
 /// fsync.
 #[test]
-fn a_full_group_is_written_while_one_is_flushed_and_a_smaller_one_waits() {
+fn full_group_is_written_during_a_flush_and_a_smaller_group_waits() {
     let groups = |driver: &mut common::Driver<SimDisk>| {
         while let Some(io) = driver.writer.poll() {
             driver.in_flight.push(io);
@@ -87,7 +87,7 @@ fn a_full_group_is_written_while_one_is_flushed_and_a_smaller_one_waits() {
 }
 
 #[test]
-fn a_group_is_bounded_and_a_larger_batch_goes_alone() {
+fn write_group_size_is_bounded_and_a_larger_batch_is_written_alone() {
     let mut driver = with_group_in_flight();
     for size in [3000, 3000, 3000, 20_000, 700] {
         driver.append(1, size, 1);
@@ -98,7 +98,7 @@ fn a_group_is_bounded_and_a_larger_batch_goes_alone() {
 }
 
 #[test]
-fn what_was_copied_ahead_and_then_cut_off_is_never_written() {
+fn buffered_batches_that_are_truncated_are_never_written() {
     for end in 2..6 {
         let mut driver = with_group_in_flight();
         let copied: Vec<_> = (0..4).map(|tag| driver.append(1, 700, 10 + tag)).collect();
@@ -177,7 +177,7 @@ fn a_new_epoch_is_in_the_checkpoint_before_its_first_batch_is_written() {
 
 /// A failed fsync must not be retried, because the retry could succeed although the data was lost.
 #[test]
-fn a_failed_flush_is_final() {
+fn failed_flush_is_fatal() {
     let mut driver = with_group_in_flight();
     driver.disk.fail_flush(1);
     let group = driver
@@ -202,7 +202,7 @@ fn a_failed_flush_is_final() {
 }
 
 #[test]
-fn an_interrupted_write_is_done_again_and_another_failure_is_final() {
+fn interrupted_write_is_retried_and_other_write_errors_are_fatal() {
     for kind in [io::ErrorKind::Interrupted, io::ErrorKind::WouldBlock] {
         let mut driver = with_group_in_flight();
         driver.disk.fail_write(1, kind);
@@ -337,7 +337,7 @@ fn a_truncation_waits_for_the_group_in_flight_and_drops_what_waits_behind_it() {
 }
 
 #[test]
-fn a_truncation_of_what_was_never_written_cuts_nothing_and_is_reported() {
+fn truncation_of_unwritten_records_touches_no_file_and_is_reported() {
     let mut driver = with_group_in_flight();
     driver.append(1, 700, 60);
     driver.append(2, 700, 61);
@@ -383,7 +383,7 @@ fn a_truncation_across_segments_keeps_what_is_before_it() {
 }
 
 #[test]
-fn a_truncation_to_no_batch_boundary_is_an_error_and_changes_nothing() {
+fn truncation_inside_a_batch_is_an_error_and_changes_nothing() {
     use common::stamped;
     use quorate_format::{BatchBuilder, NewRecord};
     use quorate_raft::Epoch;
@@ -406,7 +406,7 @@ fn a_truncation_to_no_batch_boundary_is_an_error_and_changes_nothing() {
 }
 
 #[test]
-fn a_closed_log_is_what_kafka_would_have_written() {
+fn closed_log_matches_kafkas_on_disk_format() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(SEGMENT)).unwrap();
     let batches = driver.fill(1, 5, 700);
@@ -424,7 +424,7 @@ fn a_closed_log_is_what_kafka_would_have_written() {
 }
 
 #[test]
-fn preparation_goes_on_beside_groups_in_steps() {
+fn preallocation_runs_in_steps_concurrently_with_write_groups() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(1 << 20)).unwrap();
     let (mut steps, mut appends) = (0, 0);
@@ -454,7 +454,7 @@ fn preparation_goes_on_beside_groups_in_steps() {
 /// Checks that preallocation runs unthrottled while a truncation waits for the new segment, because
 /// that wait may block the quorum.
 #[test]
-fn a_segment_that_is_needed_is_prepared_at_once() {
+fn urgently_needed_segment_is_preallocated_at_once() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
     driver.append(1, 700, 1);
     driver.append(1, 700, 2);
@@ -476,7 +476,7 @@ fn a_segment_that_is_needed_is_prepared_at_once() {
 /// Extending a file or writing to never-written blocks makes fsync commit the file system's
 /// journal. An active segment therefore has its full length from the start.
 #[test]
-fn no_group_makes_its_file_longer_in_any_segment() {
+fn write_groups_never_extend_a_segment_file() {
     let active_bytes = |disk: &SimDisk| {
         let names = disk.list(&dir()).unwrap();
         let last = names.iter().rfind(|name| name.ends_with(".log")).unwrap();
@@ -505,14 +505,14 @@ fn no_group_makes_its_file_longer_in_any_segment() {
 /// Conformance 283. Appending a batch that does not start at the log end offset panics.
 #[test]
 #[should_panic(expected = "base offset of an append")]
-fn a_gap_between_appends_is_our_own_mistake() {
+fn offset_gap_between_appends_panics() {
     let mut driver = new_log();
     let batch = common::batch(Offset(5), quorate_raft::Epoch(1), 700, 1);
     driver.writer.append(batch);
 }
 
 #[test]
-fn opening_needs_no_more_than_the_disk() {
+fn opening_an_empty_disk_creates_an_empty_log() {
     let opened = open_log(SimDisk::new(), config(SEGMENT), QUORUM_EPOCH).unwrap();
     assert_eq!(
         opened.report.to_string(),
@@ -536,7 +536,7 @@ fn zeros_after(driver: &mut common::Driver<SimDisk>, bytes: usize) -> u64 {
 }
 
 #[test]
-fn segment_without_zeros_ends_early_once_zeros_are_wanted_again() {
+fn unzeroed_segment_rolls_early_once_zero_fill_is_enabled_again() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(8 << 20)).unwrap();
     driver.writer.set_zero_fill(ZeroFill::Skip);
@@ -556,7 +556,7 @@ fn segment_without_zeros_ends_early_once_zeros_are_wanted_again() {
 }
 
 #[test]
-fn zeros_that_yield_stay_just_ahead_of_the_log() {
+fn yielding_zero_fill_stays_just_ahead_of_the_log_end() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
     driver.writer.set_zero_fill(ZeroFill::Yield);
     let zeros: u64 = (0..40).map(|_| zeros_after(&mut driver, 100_000)).sum();
@@ -566,7 +566,7 @@ fn zeros_that_yield_stay_just_ahead_of_the_log() {
 /// Write buffers are reused without being fully cleared, so stale bytes could leak into a later
 /// group.
 #[test]
-fn each_group_has_only_zeros_after_its_end_and_a_whole_mark() {
+fn each_write_group_is_zero_padded_and_has_a_complete_recovery_mark() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
     let (mut rng, mut log) = (common::Rng(1), driver.fill(1, 1, 700)[0].bytes.to_vec());
     for tag in 0..600 {

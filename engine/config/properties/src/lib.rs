@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_separator_counts() {
+    fn only_the_first_separator_splits_key_from_value() {
         assert_eq!(
             parse_single_entry("listeners=CONTROLLER://h:1"),
             ("listeners".into(), "CONTROLLER://h:1".into())
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_blank_lines_count_as_lines() {
+    fn line_numbers_include_comments_and_blank_lines() {
         let text = "# one\n\n  ! two=2\nkey=value\r\n\rlast:1";
         assert_eq!(
             pairs(text),
@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn escapes_stand_for_characters() {
+    fn escape_sequences_are_decoded() {
         assert_eq!(
             parse_single_entry("a\\ b\\=c=\\t\\u00e4\\z\\\\"),
             ("a b=c".into(), "\täz\\".into())
@@ -378,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_reads_back() {
+    fn written_properties_round_trip() {
         let entries = [
             ("plain", "value"),
             ("with space", " leading and trailing "),

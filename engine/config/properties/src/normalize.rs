@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_reads_alike_however_it_was_saved() {
+    fn text_is_normalized_regardless_of_encoding_and_line_endings() {
         let utf16: Vec<u8> = "\u{feff}Jürgen"
             .encode_utf16()
             .flat_map(u16::to_le_bytes)

@@ -63,7 +63,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, FormatError>, parts: &[&
 }
 
 #[test]
-fn a_formatted_directory_may_be_started_on() {
+fn a_formatted_directory_passes_the_startup_check() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(&dir.path().join("a/b"), 1);
     let meta = new(format(&config, request(Some(CLUSTER))));
@@ -84,7 +84,7 @@ fn without_a_cluster_id_a_random_one_is_made() {
 }
 
 #[test]
-fn a_formatted_directory_is_left_alone() {
+fn formatting_leaves_a_formatted_directory_unchanged() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     let meta = new(format(&config, request(Some(CLUSTER))));
@@ -117,7 +117,7 @@ fn a_directory_of_another_node_or_cluster_is_refused_with_both_values() {
 }
 
 #[test]
-fn an_unformatted_directory_is_not_started_on() {
+fn startup_refuses_an_unformatted_directory() {
     let dir = tempfile::tempdir().unwrap();
     let says = ["not formatted", "quorate format --config server.properties"];
     assert_refused(check_formatted(&config(dir.path(), 1)), &says);
@@ -126,7 +126,7 @@ fn an_unformatted_directory_is_not_started_on() {
 }
 
 #[test]
-fn an_identity_whose_log_is_missing_is_not_started_on() {
+fn startup_refuses_meta_properties_without_a_log() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     new(format(&config, request(None)));
@@ -137,7 +137,7 @@ fn an_identity_whose_log_is_missing_is_not_started_on() {
 }
 
 #[test]
-fn a_log_without_identity_is_not_formatted_over() {
+fn formatting_refuses_a_log_without_meta_properties() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     new(format(&config, request(None)));
@@ -158,7 +158,7 @@ fn an_interrupted_formatting_can_be_repeated() {
 }
 
 #[test]
-fn files_of_a_failed_restore_become_no_part_of_another_log() {
+fn leftovers_of_a_failed_restore_do_not_enter_a_new_log() {
     let snapshot = "00000001000000000020-0000100001.checkpoint";
     for name in [snapshot, "quorate-history", BOOTSTRAP_SNAPSHOT] {
         let dir = tempfile::tempdir().unwrap();
@@ -170,7 +170,7 @@ fn files_of_a_failed_restore_become_no_part_of_another_log() {
 }
 
 #[test]
-fn a_log_of_another_topic_id_is_not_started_on() {
+fn startup_refuses_a_log_with_another_topic_id() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), 1);
     new(format(&config, request(None)));
@@ -199,7 +199,7 @@ const STANDALONE: &[u8] =
     include_bytes!("../../../../storage/format/testdata/bootstrap-standalone-0-0.checkpoint");
 
 #[test]
-fn directory_that_kafka_formatted_is_taken() {
+fn directory_formatted_by_kafka_is_accepted() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 7);
     let meta = new(format(&config, request(Some(CLUSTER))));
@@ -241,7 +241,7 @@ fn first_voters(config: &ServerConfig) -> Vec<(NodeId, String)> {
 }
 
 #[test]
-fn first_voters_stand_in_the_log() {
+fn formatting_stores_the_initial_voters_in_the_log() {
     let dir = tempfile::tempdir().unwrap();
     let alone = joining(&dir.path().join("alone"), 1, "h:1");
     assert_refused(
@@ -277,7 +277,7 @@ fn first_voters_stand_in_the_log() {
 }
 
 #[test]
-fn open_cluster_id_is_taken_from_the_quorum_once() {
+fn unset_cluster_id_is_adopted_from_the_quorum_only_once() {
     let dir = tempfile::tempdir().unwrap();
     let config = config(dir.path(), 1);
     let mut meta = new(format(&config, request(Some(FROM_QUORUM))));

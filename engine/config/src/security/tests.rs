@@ -51,7 +51,7 @@ fn misspelt_listener_is_refused_and_no_secret_is_shown() {
 }
 
 #[test]
-fn unused_names_of_a_map_load_if_they_leave_nothing_open() {
+fn harmless_unused_entries_in_the_protocol_map_cause_no_warning() {
     for map in [
         "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,\
          SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL",
@@ -62,7 +62,7 @@ fn unused_names_of_a_map_load_if_they_leave_nothing_open() {
 }
 
 #[test]
-fn guard_without_effect_gets_a_warning() {
+fn security_setting_without_effect_gets_a_warning() {
     for lines in [
         "ssl.keystore.location=/node.pem",
         "listener.name.client.ssl.client.auth=required",
@@ -95,7 +95,7 @@ fn key_of_a_mapped_listener_that_this_node_lacks_gets_a_warning() {
 }
 
 #[test]
-fn listener_that_is_open_beside_secured_ones_gets_a_warning() {
+fn unsecured_listener_among_secured_ones_gets_a_warning() {
     for (map, warning) in [
         (
             "CLIENT:SASL_SSL,CONTROLLER:PLAINTEXT",

@@ -103,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pause_follows_the_delay_up_to_a_bound_and_noise_cancels_out() {
+    fn pause_is_proportional_to_commit_delay_bounded_and_ignores_noise() {
         let (budget, now) = (DiskBudget::default(), Instant(0).plus_ms(1000));
         for delay_ns in [500_000, -500_000].repeat(100) {
             budget.charge(now, delay_ns);

@@ -190,14 +190,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_method_writes_only_one_block() {
+    fn trial_drops_a_slow_flush_method_after_one_block_of_groups() {
         let used = write(&mut FlushTuner::new(false), 50_000, disk(3_000, 100));
         let slow = used.iter().filter(|method| **method == Dsync);
         assert_eq!(slow.count(), CONSECUTIVE_GROUPS);
     }
 
     #[test]
-    fn a_method_with_a_worse_tail_is_not_chosen() {
+    fn flush_method_with_worse_tail_latency_is_not_chosen() {
         let latency = |method, number: u32| match method {
             Dsync if number.is_multiple_of(4) => 900,
             Dsync => 50,
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_trial_follows_a_change_of_the_disk() {
+    fn a_later_trial_adapts_to_changed_disk_latency() {
         let mut tuner = FlushTuner::new(false);
         assert_eq!(write(&mut tuner, 2_000, disk(50, 900)).last(), Some(&Dsync));
         let used = write(&mut tuner, GROUPS_BETWEEN_TRIALS, disk(900, 50));

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limits_of_ancestors_apply() {
+    fn limits_of_ancestor_cgroups_apply() {
         let files = [
             ("memory.max", "max\n"),
             ("pod/memory.max", "1000\n"),
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_in_version_1_finds_its_group_at_the_mount_point() {
+    fn cgroup_v1_container_finds_its_cgroup_at_the_mount_point() {
         let membership = "5:memory:/docker/a\n3:cpu,cpuacct:/docker/a\n";
         let files = |memory, quota| {
             [

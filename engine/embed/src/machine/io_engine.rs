@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn only_auto_does_without_io_uring() {
+    fn only_auto_falls_back_when_io_uring_is_unavailable() {
         let auto = decide(IoEngine::Auto, unsupported());
         assert_eq!(auto.unwrap(), Engine::Threads);
         let refused = decide(IoEngine::Uring, unsupported()).unwrap_err();
@@ -65,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_who_may_lock_too_little_memory_gets_threads_only_with_auto() {
+    fn low_memlock_limit_falls_back_to_threads_only_with_auto() {
         let lacks_memory = || {
             let (limit, needed) = (4096, 8192);
             Err(RingError::LockedMemory { limit, needed })
@@ -78,20 +78,20 @@ mod tests {
     }
 
     #[test]
-    fn a_host_that_is_out_of_something_is_no_host_without_io_uring() {
+    fn resource_exhaustion_is_not_mistaken_for_missing_io_uring() {
         let out_of_descriptors = std::io::Error::from_raw_os_error(libc::EMFILE);
         let refused = decide(IoEngine::Auto, Err(out_of_descriptors.into()));
         assert!(refused.is_err());
     }
 
     #[test]
-    fn a_host_without_contiguous_memory_gets_threads() {
+    fn lack_of_contiguous_memory_falls_back_to_threads() {
         let error = RingError::Os(std::io::Error::from_raw_os_error(libc::ENOMEM));
         assert_eq!(decide(IoEngine::Auto, Err(error)).unwrap(), Engine::Threads);
     }
 
     #[test]
-    fn threads_do_not_even_ask() {
+    fn thread_engine_does_not_probe_for_io_uring() {
         assert_eq!(choose(IoEngine::Threads).unwrap(), Engine::Threads);
         assert_eq!(decide(IoEngine::Auto, Ok(())).unwrap(), Engine::Uring);
     }

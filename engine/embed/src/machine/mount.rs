@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ext4_without_lazytime_journals_times() {
+    fn only_ext4_without_lazytime_journals_timestamps() {
         let table = "1 0 8:1 / /a rw - ext4 /dev/a rw\n2 0 8:2 / /b rw - ext4 /dev/b rw,lazytime\n\
                      3 0 8:3 / /c rw - xfs /dev/c rw\n";
         let found = ["1", "2", "3", "4"].map(|id| journals_times(table, id));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_options_of_the_own_mount_count() {
+    fn options_of_other_mounts_are_ignored() {
         let table = "31 1 8:1 / /a rw - f2fs /dev/a rw,fsync_mode=nobarrier,acl\n\
                      3 1 8:2 / /nobarrier rw shared:1 - ext4 /dev/b rw,barrier\n";
         assert_eq!(unsafe_option(table, "31"), Some("fsync_mode=nobarrier"));

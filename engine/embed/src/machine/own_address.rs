@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn listener_elsewhere_is_named_and_the_right_one_is_not() {
+    fn mismatch_is_reported_only_if_the_bound_and_listed_addresses_differ() {
         let listed = endpoint("127.0.0.1", 9093);
         let difference_to = |host, port, is_here: bool| {
             explain_mismatch(&listed, &endpoint(host, port), |_| is_here)

@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn another_method_must_be_clearly_better() {
+    fn default_flush_method_is_replaced_only_by_a_clearly_faster_one() {
         use FlushMethod::{Dsync, Parallel, Thread};
         let usual = row(Parallel, 100.0, 1000.0);
         for (other, expected) in [
@@ -419,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_comes_back_and_is_for_its_device() {
+    fn stored_probe_result_round_trips_and_records_its_device() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(read(dir.path()).unwrap(), None);
         let choice = Choice {

@@ -5,7 +5,7 @@ use quorate_engine::{Error, Fault, Node};
 use quorate_testbed::wait_for;
 
 #[test]
-fn a_wait_for_the_status_ends_at_each_change_and_at_the_stop() {
+fn status_wait_returns_on_each_change_and_on_shutdown() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     quorum.wait_for_bootstrap([0]);
@@ -62,7 +62,7 @@ fn any_node_moves_the_leadership_to_any_voter() {
 }
 
 #[test]
-fn the_voters_change_and_a_wrong_list_changes_nothing() {
+fn valid_voter_change_applies_and_an_invalid_list_changes_nothing() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     add(&first);
@@ -84,7 +84,7 @@ fn the_voters_change_and_a_wrong_list_changes_nothing() {
 }
 
 #[test]
-fn a_snapshot_on_request_is_on_the_disks_and_is_restored() {
+fn requested_snapshot_is_stored_on_disk_and_restored() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
     let last = commit(&nodes[0], "+1").offset;

@@ -64,22 +64,22 @@ fn assert_flood_is_slowed(delays_ms: [u64; 3], leader: i32) {
 }
 
 #[test]
-fn a_flood_on_a_follower_is_slowed_or_refused_and_none_of_it_is_unknown() {
+fn proposal_flood_on_a_follower_is_throttled_or_refused_with_no_unknown_outcome() {
     assert_flood_is_slowed([5, 5, 5], 1);
 }
 
 #[test]
-fn a_fast_leader_does_not_run_away_from_a_slow_majority() {
+fn fast_leader_is_throttled_to_the_apply_rate_of_a_slow_majority() {
     assert_flood_is_slowed([0, 5, 5], 0);
 }
 
 #[test]
-fn a_fast_follower_does_not_run_away_from_a_slow_majority() {
+fn fast_follower_is_throttled_to_the_apply_rate_of_a_slow_majority() {
     assert_flood_is_slowed([0, 5, 5], 1);
 }
 
 #[test]
-fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
+fn one_slow_follower_throttles_nobody_and_its_stale_reads_skip_its_backlog() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [0, 0, 100]);
     when_available(|| nodes[0].transfer_leadership(0)).unwrap();
@@ -95,7 +95,7 @@ fn one_slow_follower_slows_nobody_and_its_local_reads_pass_its_backlog() {
 }
 
 #[test]
-fn a_new_quorum_sends_few_commands_before_it_has_timed_one() {
+fn proposal_window_stays_small_until_the_first_apply_is_timed() {
     let quorum = Quorum::of(3);
     let nodes = start(&quorum, [2000, 2000, 2000]);
     let before = nodes[0].status().committed;
@@ -106,7 +106,7 @@ fn a_new_quorum_sends_few_commands_before_it_has_timed_one() {
 }
 
 #[test]
-fn a_flood_of_local_reads_leaves_apply_its_time() {
+fn flood_of_local_reads_does_not_starve_apply() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     add(&node);
@@ -122,7 +122,7 @@ fn a_flood_of_local_reads_leaves_apply_its_time() {
 }
 
 #[test]
-fn a_stop_under_a_flood_leaves_the_proposals_unsent_that_it_cannot_finish() {
+fn shutdown_under_load_does_not_send_proposals_that_it_cannot_finish() {
     let quorum = Quorum::of(1);
     let slow: Counter = Counter {
         delay: Duration::from_millis(5),
@@ -141,7 +141,7 @@ fn a_stop_under_a_flood_leaves_the_proposals_unsent_that_it_cannot_finish() {
 }
 
 #[test]
-fn a_node_that_replays_is_not_current_and_passes_a_leadership_on() {
+fn replaying_node_is_not_current_and_transfers_leadership() {
     let quorum = Quorum::of(3);
     let mut nodes = start(&quorum, [0, 0, 0]);
     (0..300).for_each(|_| _ = add(&nodes[0]));
@@ -196,7 +196,7 @@ fn a_stop_lets_the_calls_in_flight_finish() {
 }
 
 #[test]
-fn a_stop_gives_up_on_calls_behind_a_blocked_state() {
+fn shutdown_abandons_calls_behind_a_blocked_state_machine() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     add(&node);

@@ -25,7 +25,7 @@ impl StateMachine for OtherMachine {
 }
 
 #[test]
-fn a_directory_refuses_another_state_and_an_older_version() {
+fn directory_refuses_another_state_machine_or_an_older_version() {
     let quorum = Quorum::of(1);
     let newer =
         || Node::start(quorum.config(0).format_if_empty(), Counter::<2>::default()).unwrap();
@@ -36,7 +36,7 @@ fn a_directory_refuses_another_state_and_an_older_version() {
 }
 
 #[test]
-fn a_start_needs_a_format_and_a_free_port() {
+fn start_fails_if_the_directory_is_unformatted_or_the_port_is_busy() {
     let quorum = Quorum::of(1);
     assert_refused(quorum.config(0), counter(None), "format_if_empty");
     let taken = TcpListener::bind(quorum.address(0)).unwrap();
@@ -61,7 +61,7 @@ fn a_proposal_that_is_too_large_is_invalid() {
 }
 
 #[test]
-fn a_rejected_snapshot_stays() {
+fn snapshot_rejected_by_the_state_machine_fails_the_start_and_is_kept() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     fill(&node);
@@ -76,7 +76,7 @@ fn a_rejected_snapshot_stays() {
 }
 
 #[test]
-fn an_empty_directory_refuses_a_state_with_old_files_and_a_wrong_key() {
+fn start_refuses_stale_state_files_a_panicking_state_machine_or_an_invalid_setting() {
     let quorum = Quorum::of(1);
     let config = || quorum.config(0).format_if_empty();
     assert_refused(

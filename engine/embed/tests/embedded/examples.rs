@@ -47,7 +47,7 @@ fn the_controller_fences_a_silent_worker_and_keeps_a_live_one() {
 }
 
 #[test]
-fn the_stored_counters_survive_kills_and_restore_nothing_that_their_files_have() {
+fn stored_counters_survive_kills_without_restoring_what_their_files_contain() {
     let quorum = Quorum::of(3);
     let start = |id| Example::start("stored_counters", &quorum, id);
     let mut nodes = [0, 1, 2].map(start);
@@ -100,7 +100,7 @@ fn a_stored_counter_without_its_file_restores_the_snapshot() {
 }
 
 #[test]
-fn the_page_shows_the_counter() {
+fn documentation_matches_the_counter_example() {
     let page = include_str!("../../../../docs/embedding.md");
     let counter = include_str!("../../examples/replicated_counter.rs");
     assert!(counter.lines().count() <= 40);

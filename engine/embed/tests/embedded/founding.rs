@@ -19,7 +19,7 @@ fn prepare_test_quorum() -> MachineLock {
 }
 
 #[test]
-fn a_test_quorum_commits_without_listening_first_and_keeps_its_logs() {
+fn test_quorum_commits_without_the_bootstrap_delay_and_keeps_its_logs() {
     let _machine = prepare_test_quorum();
     for voters in [1, 3] {
         let slow = |config: Config| config.set(NEVER.0, NEVER.1);
@@ -36,7 +36,7 @@ fn a_test_quorum_commits_without_listening_first_and_keeps_its_logs() {
 }
 
 #[test]
-fn a_dropped_test_quorum_stops_the_clones_of_its_nodes() {
+fn dropping_a_test_quorum_stops_cloned_node_handles() {
     let _machine = prepare_test_quorum();
     let quorum = TestQuorum::start(3, || counter(None)).unwrap();
     let (node, address) = (quorum.node(2).clone(), quorum.node(2).address());
@@ -48,7 +48,7 @@ fn a_dropped_test_quorum_stops_the_clones_of_its_nodes() {
 }
 
 #[test]
-fn an_only_voter_takes_a_free_port_at_each_start() {
+fn a_sole_voter_takes_a_free_port_at_each_start() {
     let quorum = Quorum::of(1);
     let start = |voters| {
         let config = Config::new(quorum.dir(0), 0, voters).set(NEVER.0, NEVER.1);
@@ -68,7 +68,7 @@ fn an_only_voter_takes_a_free_port_at_each_start() {
 }
 
 #[test]
-fn voters_that_wait_for_all_begin_no_second_quorum() {
+fn unanimous_bootstrap_does_not_create_a_second_quorum() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let start = |id| {
         let config = quorum.config(id).format_if_empty().found_with_all();
@@ -104,7 +104,7 @@ fn voters_that_wait_for_all_begin_no_second_quorum() {
 }
 
 #[test]
-fn a_test_quorum_can_lose_any_node_at_once() {
+fn test_quorum_tolerates_losing_any_node_right_after_its_start() {
     let _machine = prepare_test_quorum();
     for lost in [1, 2, 3] {
         let quorum = TestQuorum::start(3, || counter(None)).unwrap();

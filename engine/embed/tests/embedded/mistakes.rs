@@ -50,7 +50,7 @@ fn a_panic_in_save_is_a_failed_snapshot_and_the_log_keeps_its_records() {
 }
 
 #[test]
-fn an_unwanted_result_is_not_dropped_by_the_raft_loop() {
+fn result_of_a_cancelled_read_is_dropped_on_the_apply_thread() {
     struct ReportsDrop(std::sync::mpsc::Sender<Option<String>>);
     impl Drop for ReportsDrop {
         fn drop(&mut self) {
@@ -111,18 +111,18 @@ fn assert_no_voter_stops(odd: impl Fn() -> String + Send + 'static) {
 }
 
 #[test]
-fn a_hash_map_that_keeps_its_own_order_raises_the_alarm_and_bans_no_voter() {
+fn nondeterministic_hash_map_order_raises_the_alarm_but_stops_no_voter() {
     assert_no_voter_stops(|| "b=2 a=1".to_owned());
 }
 
 #[test]
-fn bytes_that_change_with_each_save_raise_the_alarm_and_ban_no_voter() {
+fn nondeterministic_snapshot_bytes_raise_the_alarm_but_stop_no_voter() {
     let saves = AtomicU32::new(0);
     assert_no_voter_stops(move || format!("a=1 b=2 {}", saves.fetch_add(1, Ordering::Relaxed)));
 }
 
 #[test]
-fn an_alarm_outlasts_copies_and_restarts_until_its_file_is_removed() {
+fn divergence_alarm_survives_snapshot_loads_and_restarts_until_its_file_is_removed() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all_with(|id| counter((id == 0).then_some(Flaw::CountsTwice)));
     add(&nodes[2]);

@@ -13,7 +13,7 @@ fn has_name(quorum: &Quorum, id: u16) -> bool {
 }
 
 #[test]
-fn empty_voters_with_one_address_of_another_quorum_begin_their_own() {
+fn empty_voters_that_list_an_address_of_another_quorum_bootstrap_their_own() {
     let (production, staging) = (Quorum::of(3), Quorum::of(3));
     let nodes = [0, 1, 2].map(|id| start(production.config(id), "production"));
     assert_eq!(nodes.each_ref().map(add), [1, 2, 3]);
@@ -26,7 +26,7 @@ fn empty_voters_with_one_address_of_another_quorum_begin_their_own() {
 }
 
 #[test]
-fn a_quorum_takes_a_name_when_all_voters_have_it_and_keeps_it() {
+fn quorum_name_is_stored_for_good_once_all_voters_configure_it() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().for_each(|node| assert!(add(node) > 0));

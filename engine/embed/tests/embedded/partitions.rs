@@ -57,7 +57,7 @@ fn a_proposal_that_timed_out_never_applies_after_a_later_one() {
 }
 
 #[test]
-fn a_replaced_leader_reads_no_old_state_and_decides_nothing() {
+fn deposed_leader_serves_no_stale_read_and_commits_nothing() {
     let (quorum, network) = Quorum::relayed(3);
     let quorum = quorum.detection(FailureDetection::Default);
     let nodes = quorum.start_all();
@@ -80,7 +80,7 @@ fn a_replaced_leader_reads_no_old_state_and_decides_nothing() {
 }
 
 #[test]
-fn a_proposal_that_a_loaded_snapshot_covers_is_unknown() {
+fn proposal_covered_by_a_loaded_snapshot_has_an_unknown_outcome() {
     let (quorum, network) = Quorum::relayed(3);
     let nodes = quorum.start_all();
     let [first, proposer, other] = roles(&nodes);

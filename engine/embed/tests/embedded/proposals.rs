@@ -16,7 +16,7 @@ fn a_read_on_any_node_sees_the_proposal_of_another() {
 }
 
 #[test]
-fn proposals_of_a_follower_apply_once_and_in_order_across_a_handover() {
+fn proposals_of_a_follower_apply_once_and_in_order_across_a_leadership_transfer() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     let old = nodes.remove(leader(&nodes));
@@ -55,7 +55,7 @@ fn a_majority_starts_a_quorum_and_a_minority_commits_nothing() {
 }
 
 #[test]
-fn a_wait_inside_a_read_is_an_error() {
+fn blocking_wait_inside_a_read_callback_is_an_error() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     assert_eq!(count(&node), 0);
@@ -66,7 +66,7 @@ fn a_wait_inside_a_read_is_an_error() {
 }
 
 #[test]
-fn a_node_is_busy_until_its_open_proposals_end() {
+fn node_returns_busy_until_its_pending_proposals_finish() {
     let quorum = Quorum::of(2);
     let first = quorum.start(0, None);
     let (large, timeout) = (vec![0; 7 << 20], Duration::from_secs(2));

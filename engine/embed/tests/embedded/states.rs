@@ -10,7 +10,7 @@ use quorate_testbed::wait_for;
 use std::sync::mpsc;
 
 #[test]
-fn a_blocked_state_of_the_leader_delays_no_commit_and_the_leader_hands_over() {
+fn leader_with_a_blocked_state_machine_keeps_committing_and_transfers_leadership() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
     let old = nodes.remove(leader(&nodes));
@@ -54,7 +54,7 @@ fn a_panic_stops_one_node_and_names_the_offset() {
 }
 
 #[test]
-fn a_replica_that_differs_stops_at_the_next_check() {
+fn diverged_replica_stops_at_the_next_hash_check() {
     let quorum = Quorum::of(3);
     let mut sound = quorum.start_all_with(|id| counter((id == 2).then_some(Flaw::CountsTwice)));
     let flawed = sound.pop().unwrap();
@@ -83,7 +83,7 @@ fn fill_in_lockstep(id: usize, nodes: &[Node<Counter>]) {
 }
 
 #[test]
-fn a_copy_of_a_wrong_state_does_not_outvote_the_right_one() {
+fn copy_of_a_diverged_state_does_not_outvote_the_correct_state() {
     let quorum = Quorum::of(3).with_admin_listener(1);
     let mut nodes = quorum.start_all_with(|id| counter((id == 0).then_some(Flaw::CountsTwice)));
     add(&nodes.pop().unwrap());
@@ -133,7 +133,7 @@ fn a_restart_and_a_new_observer_get_the_whole_state() {
 }
 
 #[test]
-fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
+fn state_machine_ahead_of_its_log_skips_applied_records_or_stops() {
     let quorum = Quorum::of(3);
     let mut nodes = quorum.start_all();
     add(&nodes.pop().unwrap());
@@ -156,7 +156,7 @@ fn a_state_ahead_of_its_log_skips_those_records_or_stops() {
 }
 
 #[test]
-fn a_quorum_begins_with_a_state_from_elsewhere() {
+fn quorum_bootstraps_from_an_imported_state() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let nodes = [0, 1, 2].map(|id| {
         quorate_engine::write_backup(
@@ -178,7 +178,7 @@ fn a_quorum_begins_with_a_state_from_elsewhere() {
 }
 
 #[test]
-fn a_node_restarts_while_its_host_starts_processes() {
+fn node_restarts_while_its_application_spawns_child_processes() {
     let quorum = Quorum::of(1);
     let restarts = std::thread::spawn(move || {
         (1..=40).for_each(|start| assert_eq!(add(&quorum.start(0, None)), start))

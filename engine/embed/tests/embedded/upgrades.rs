@@ -62,7 +62,7 @@ fn old_quorum() -> Quorum {
 }
 
 #[test]
-fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
+fn upgraded_leader_stops_no_old_node_and_all_can_downgrade() {
     let quorum = old_quorum();
     let (canary, old) = (start::<2>(&quorum, 0), start::<1>(&quorum, 1));
     when_available(|| canary.transfer_leadership(0)).unwrap();
@@ -89,7 +89,7 @@ fn an_upgraded_leader_stops_no_old_node_and_all_can_go_back() {
 }
 
 #[test]
-fn a_new_command_is_refused_until_the_raise_and_no_old_program_runs_after_it() {
+fn version_raise_enables_new_commands_and_locks_out_old_binaries() {
     let quorum = old_quorum();
     let mut nodes = vec![start::<2>(&quorum, 0), start(&quorum, 1)];
     let double = |node: &Node<Sum<2>>| node.propose_with_version(2, with_long_timeout("double"));
@@ -130,7 +130,7 @@ fn a_new_command_is_refused_until_the_raise_and_no_old_program_runs_after_it() {
 }
 
 #[test]
-fn a_program_that_cannot_write_the_active_version_stops_while_others_write_it() {
+fn binary_that_cannot_write_the_active_state_version_stops() {
     let quorum = old_quorum();
     let others = [1, 2].map(|id| start::<2>(&quorum, id));
     let skipping = start::<3>(&quorum, 0);
@@ -141,7 +141,7 @@ fn a_program_that_cannot_write_the_active_version_stops_while_others_write_it() 
 }
 
 #[test]
-fn the_version_rises_by_itself_only_as_far_as_no_voter_can_write_it() {
+fn state_version_rises_automatically_only_past_versions_that_no_voter_can_write() {
     let quorum = old_quorum();
     let nodes = [0, 1, 2].map(|id| start::<3>(&quorum, id));
     assert_eq!(commit(&nodes[0], "double").output, 6);
@@ -151,7 +151,7 @@ fn the_version_rises_by_itself_only_as_far_as_no_voter_can_write_it() {
 }
 
 #[test]
-fn a_program_that_forgets_snapshot_as_saves_nothing_and_can_go_back() {
+fn missing_snapshot_as_method_saves_no_snapshot_and_still_allows_a_downgrade() {
     struct Forgetful(Sum<2>);
     impl StateMachine for Forgetful {
         const NAME: &'static str = "sum";

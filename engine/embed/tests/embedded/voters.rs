@@ -39,7 +39,7 @@ async fn a_new_voter_gets_the_snapshot_and_replaces_the_first() {
 }
 
 #[test]
-fn an_emptied_voter_makes_no_majority_with_one_that_is_behind() {
+fn wiped_voter_forms_no_majority_with_a_lagging_voter() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().for_each(|node| assert!(add(node) > 0));
@@ -59,7 +59,7 @@ fn an_emptied_voter_makes_no_majority_with_one_that_is_behind() {
 }
 
 #[test]
-fn the_lowest_version_rises_with_the_last_voter() {
+fn lowest_version_rises_when_the_last_voter_upgrades() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let (old, mut new) = (quorum.start_all(), Vec::new());
     old.iter().for_each(|node| assert_eq!(count(node), 0));
@@ -78,7 +78,7 @@ fn the_lowest_version_rises_with_the_last_voter() {
 }
 
 #[tokio::test]
-async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
+async fn wiped_initial_voter_rejoins_the_quorum_that_grew_from_it() {
     let quorum = Quorum::of(1);
     let first = quorum.start(0, None);
     let others = [1, 2].map(|id| Node::start(quorum.joining(id), counter(None)).unwrap());
@@ -129,7 +129,7 @@ async fn an_emptied_first_voter_finds_the_quorum_that_has_grown_from_it() {
 }
 
 #[test]
-fn two_empty_voters_begin_no_quorum_beside_one_with_a_log() {
+fn two_empty_voters_do_not_bootstrap_while_a_third_has_a_log() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     let mut nodes = quorum.start_all();
     nodes.iter().rev().for_each(|node| assert!(add(node) > 0));
@@ -156,7 +156,7 @@ fn assert_no_quorum(nodes: &[Node<Counter>]) {
 }
 
 #[test]
-fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
+fn joining_node_does_not_help_an_empty_voter_to_bootstrap() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     assert_no_quorum(&[
         quorum.start(0, None),
@@ -165,7 +165,7 @@ fn a_node_that_joins_helps_no_empty_voter_to_begin_a_quorum() {
 }
 
 #[test]
-fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
+fn rolling_restore_bootstraps_one_quorum_and_repeating_it_bootstraps_none() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
     quorate_engine::write_backup(
         &Counter {
@@ -203,7 +203,7 @@ fn a_rolling_restore_begins_one_quorum_and_a_repeated_one_begins_none() {
 
 /// Nodes 1 and 2 have never run at the same time, so the voters are still fixed.
 #[test]
-fn an_emptied_voter_that_joins_elects_nobody() {
+fn wiped_voter_in_join_mode_elects_no_leader() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let (first, second) = (quorum.start(0, None), quorum.start(1, None));
     assert_eq!((add(&first), count(&second)), (1, 1));
@@ -233,7 +233,7 @@ fn an_emptied_voter_that_joins_elects_nobody() {
 }
 
 #[tokio::test]
-async fn a_first_voter_that_never_came_is_replaced() {
+async fn initial_voter_that_never_started_can_be_replaced() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
     let (first, second) = (quorum.start(0, None), quorum.start(1, None));
     let later = Node::start(quorum.joining(3), counter(None)).unwrap();

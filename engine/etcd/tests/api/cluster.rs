@@ -43,7 +43,7 @@ fn r30_r54_r58_r59_each_member_serves_all_calls() {
 }
 
 #[test]
-fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
+fn r55_r60_put_and_watch_survive_leader_loss() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -80,7 +80,7 @@ fn r55_r60_a_put_and_a_watch_outlast_the_leader() {
 }
 
 #[test]
-fn r56_r57_r59_a_member_without_a_quorum_serves_only_its_own_copy() {
+fn r56_r57_r59_member_without_a_quorum_serves_only_local_reads() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -143,7 +143,7 @@ fn a_watch_that_needs_a_leader_outlasts_an_election_and_a_pause_of_its_member() 
 }
 
 #[test]
-fn a_leader_that_is_cut_off_ends_the_watches_that_need_one() {
+fn isolated_leader_ends_watches_that_require_a_leader() {
     // The leader never resigns with this timeout. It only notices that no majority is fetching.
     let flags = "--quorate controller.quorum.progress.timeout.ms=600000";
     let members = Members::new(3, flags)
@@ -158,7 +158,7 @@ fn a_leader_that_is_cut_off_ends_the_watches_that_need_one() {
 }
 
 #[test]
-fn a_starting_member_does_not_greet_clients_that_wait_for_it() {
+fn starting_member_delays_http2_settings_until_it_can_serve() {
     let mut members = Members::new(3, "").detection(FailureDetection::Default);
     members.start(0);
     let mut waiting = members.wait_for("its port", || Frames::connect(members.port(0)).ok());
@@ -237,7 +237,7 @@ fn a_member_that_nobody_added_votes_only_after_a_reassignment() {
 }
 
 #[test]
-fn an_emptied_first_member_with_another_token_gets_no_keys() {
+fn wiped_initial_member_with_another_cluster_token_gets_no_keys() {
     let mut members = Members::new(3, "--initial-cluster-token=production")
         .detection(FailureDetection::Default)
         .started();

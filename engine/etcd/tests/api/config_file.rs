@@ -14,7 +14,7 @@ fn read(text: impl AsRef<[u8]>, words: &str) -> Result<Flags, String> {
 }
 
 #[test]
-fn each_form_of_yaml_gives_the_value_that_etcd_takes() {
+fn yaml_values_parse_as_they_do_in_etcd() {
     for text in [
         "name: a",
         "NAME: 'a'",
@@ -52,7 +52,7 @@ fn each_form_of_yaml_gives_the_value_that_etcd_takes() {
 }
 
 #[test]
-fn the_sections_of_tls_set_the_flags_of_their_side() {
+fn client_and_peer_tls_sections_set_their_respective_flags() {
     let text = "client-transport-security: &both\n  Client-Cert-Auth: on\n  allowed-cn: [a, b]\n\
                 peer-transport-security:\n  <<: *both\n  allowed-hostname: c\n  \
                 client-cert-file: d\nClientTLSInfo: {CRLFile: e}";
@@ -70,7 +70,7 @@ fn the_sections_of_tls_set_the_flags_of_their_side() {
 }
 
 #[test]
-fn a_file_that_may_mean_a_guard_or_has_no_end_is_refused() {
+fn unsafe_malformed_or_endlessly_expanding_config_file_is_refused() {
     let level = |n: u8| format!("a{n}: &a{n} [{}]\n", format!("*a{},", n - 1).repeat(9));
     let bomb = format!("a0: &a0 x\n{}", String::from_iter((1..40).map(level)));
     for (text, cause) in [

@@ -25,7 +25,7 @@ fn revision(members: &Members) -> u64 {
 }
 
 #[test]
-fn copies_wait_for_all_trusted_members_and_recover_the_most_complete_log() {
+fn copied_members_wait_for_all_trusted_members_and_recover_the_most_complete_log() {
     let mut members = cluster(3).secured().started();
     let listed = members.wait_for("the members", || list(&members));
     members.session(0).run("until puts a");
@@ -68,7 +68,7 @@ fn copies_wait_for_all_trusted_members_and_recover_the_most_complete_log() {
 }
 
 #[test]
-fn copies_keep_added_members_and_learners_through_a_kill_during_the_recovery() {
+fn a_recovery_from_copies_keeps_added_members_and_learners_despite_a_kill() {
     let mut members = cluster(1).started();
     for member in [1, 2] {
         add(&members, &members.session(0), member, member == 2);
@@ -96,7 +96,7 @@ fn copies_keep_added_members_and_learners_through_a_kill_during_the_recovery() {
 }
 
 #[test]
-fn copies_wait_for_a_running_member_that_none_of_them_knows() {
+fn copied_members_wait_while_a_member_unknown_to_them_runs() {
     let mut members = cluster(2).started();
     members.kill_all();
     members.shell("cp -r m0.etcd/member copy0; cp -r m1.etcd/member copy1");

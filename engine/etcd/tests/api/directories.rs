@@ -29,7 +29,7 @@ fn cluster_with_copy(count: u16) -> Members {
 }
 
 #[test]
-fn a_copy_restores_a_single_member_and_a_removal_wipes_it() {
+fn copying_the_member_directory_restores_a_sole_member_and_deleting_it_wipes_it() {
     let mut members = cluster_with_copy(1);
     for (script, keys) in [
         (PUT_BACK, "[a]"),
@@ -46,7 +46,7 @@ fn a_copy_restores_a_single_member_and_a_removal_wipes_it() {
 }
 
 #[test]
-fn a_copy_in_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
+fn copied_member_of_a_larger_cluster_waits_for_a_leader_and_rejoins_empty() {
     let mut members = cluster_with_copy(3);
     for script in [PUT_BACK, PUT_ON_NEW_DISK] {
         members.cluster.kill_all(&[0, 1]).unwrap();
@@ -79,7 +79,7 @@ fn a_copy_at_another_peer_url_stays_untouched_while_its_member_is_listed() {
 }
 
 #[test]
-fn a_copy_that_overtook_the_writer_restores_the_earlier_writes() {
+fn live_copy_that_raced_with_the_writer_restores_the_earlier_writes() {
     let mut members = Members::new(1, "").started();
     let segment = "wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
@@ -101,7 +101,7 @@ fn a_copy_that_overtook_the_writer_restores_the_earlier_writes() {
 }
 
 #[test]
-fn a_copy_from_the_run_that_a_crash_ended_is_recognized() {
+fn directory_copy_taken_before_a_crash_is_detected_as_a_copy() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Default)
         .started();
@@ -123,7 +123,7 @@ fn a_copy_from_the_run_that_a_crash_ended_is_recognized() {
 }
 
 #[test]
-fn empty_members_found_no_cluster_beside_a_waiting_copy() {
+fn empty_members_do_not_bootstrap_while_a_copied_member_waits() {
     let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell(&format!("{PUT_ON_NEW_DISK}; rm -r m1.etcd m2.etcd"));
@@ -141,7 +141,7 @@ fn empty_members_found_no_cluster_beside_a_waiting_copy() {
 }
 
 #[test]
-fn whole_directories_keep_their_votes_and_a_last_copy_can_be_forced() {
+fn whole_directory_copies_keep_their_votes_and_a_lone_copy_can_be_forced_to_start() {
     let mut members = cluster_with_copy(3);
     members.kill_all();
     members.shell("for dir in m?.etcd; do cp -r $dir moved; rm -r $dir; mv moved $dir; done");
@@ -184,7 +184,7 @@ fn a_copy_from_before_the_cluster_grew_never_joins_with_its_old_log() {
 }
 
 #[test]
-fn files_that_were_copied_over_newer_ones_are_refused_with_the_way_out() {
+fn backup_copied_over_newer_files_is_refused_with_advice() {
     let mut members = cluster_with_copy(1);
     members.stop(0);
     members.shell("cp -r copy/. m0.etcd/member");

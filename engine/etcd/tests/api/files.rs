@@ -54,7 +54,7 @@ fn branches(file: &[u8]) -> Vec<(usize, usize)> {
 }
 
 #[test]
-fn a_file_keeps_history_leases_and_quota_of_any_store() {
+fn backup_file_preserves_history_leases_and_quota() {
     // A snapshot file omits compacted tombstones, because no request can read them.
     let versions = |store: &Store| -> Vec<Entry> {
         let is_needed =
@@ -92,7 +92,7 @@ fn a_file_keeps_history_leases_and_quota_of_any_store() {
 }
 
 #[test]
-fn no_branch_has_a_single_child() {
+fn no_bbolt_branch_page_has_a_single_child() {
     // Each value fills a leaf page, and a branch page holds about a hundred children.
     for count in (1..4).chain(96..104).chain(196..202) {
         let store = filled_store(count, 9000);
@@ -105,7 +105,7 @@ fn no_branch_has_a_single_child() {
 }
 
 #[test]
-fn a_damaged_file_gets_its_place_and_leaves_the_directory_empty() {
+fn damaged_backup_error_names_the_position_and_leaves_the_directory_empty() {
     let (members, sound) = (Members::new(1, ""), file_of(&filled_store(3, 9000)));
     fs::create_dir(members.path("new")).unwrap();
     let restore = |file: &[u8], more: &str| {

@@ -50,7 +50,7 @@ fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
 }
 
 #[test]
-fn the_pages_of_a_list_cost_what_its_keys_cost() {
+fn paginated_list_cost_is_linear_in_its_keys() {
     let [few, many] = [3000, 30_000].map(|count| {
         let mut keys = filled_keys(count);
         let (revision, now) = (keys.revision, list(&keys, 0, count));
@@ -67,7 +67,7 @@ fn the_pages_of_a_list_cost_what_its_keys_cost() {
 }
 
 #[test]
-fn a_read_of_any_version_costs_the_logarithm_of_their_number() {
+fn historical_read_cost_is_logarithmic_in_the_number_of_versions() {
     let (mut keys, mut range) = (Keys::default(), message::<RangeRequest>("{key: a}"));
     for round in 1..=2 {
         (0..20_000).for_each(|_| put(&mut keys, "a"));
@@ -83,7 +83,7 @@ fn a_read_of_any_version_costs_the_logarithm_of_their_number() {
 }
 
 #[test]
-fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
+fn compaction_defers_freeing_to_an_incremental_sweep() {
     let mut store = Store {
         keys: filled_keys(5000),
         ..Store::default()
@@ -110,7 +110,7 @@ fn a_compact_frees_nothing_itself_and_its_sweep_works_in_slices() {
 /// The work limit of a Txn depends on the retained history, and ignores compacted versions that
 /// have not been freed yet.
 #[test]
-fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
+fn txn_work_limit_ignores_compacted_versions_not_yet_freed() {
     let mut keys = filled_keys(10_000);
     keys.compact(5002);
     // The limit is 4 * (10,000 + 5,000) + 1,000,000.
@@ -129,7 +129,7 @@ fn the_limit_of_a_txn_does_not_depend_on_the_sweep() {
 }
 
 #[test]
-fn a_watch_resumes_at_the_cost_of_its_own_events() {
+fn cost_of_resuming_a_watch_depends_only_on_its_own_events() {
     let mut keys = filled_keys(20_000);
     let start = keys.revision + 1;
     (0..30_000).for_each(|number| put(&mut keys, &format!("other/{}", number % 3000)));

@@ -8,7 +8,7 @@ use quorate_etcd::api::error::Error;
 use quorate_etcd::api::messages::*;
 
 #[test]
-fn any_authority_is_served() {
+fn any_http2_authority_header_is_accepted() {
     let members = Members::new(1, "").started();
     let odd = ["http://127.0.0.1:1", "a:1,b:2", "#initially=[http://a:1]"].map(text);
     let huffman_name = b"\x40\x88\xb8\x3b\x53\x39\xec\x32\x7d\x7f";
@@ -46,7 +46,7 @@ fn any_authority_is_served() {
 }
 
 #[test]
-fn a_call_needs_the_package_of_its_service() {
+fn grpc_path_must_include_the_package_of_its_service() {
     let members = Members::new(1, "").started();
     let (mut session, put) = (members.session(0), message::<PutRequest>("{key: a}"));
     for method in [
@@ -119,7 +119,7 @@ fn the_health_can_be_watched_until_the_member_stops() {
 
 /// etcd's Go client sends one small frame for each lease, without waiting for the responses.
 #[test]
-fn thousands_of_renewals_at_once_get_their_responses_in_order() {
+fn thousands_of_concurrent_lease_renewals_get_responses_in_order() {
     let members = Members::new(3, "").started();
     let follower = members.roles()[1];
     (members.session(follower)).run("grant {ID: 7, TTL: 600} \n grant {ID: 4000, TTL: 700}");

@@ -170,7 +170,7 @@ fn r16_only_the_last_part_of_a_stream_has_the_totals() {
 }
 
 #[test]
-fn r28_nested_lists_share_128_operations() {
+fn r28_nested_txns_share_the_limit_of_128_operations() {
     let members = Members::new(1, "").started();
     let refused = "3 too many operations in txn request";
     for (outer, inner, result) in [

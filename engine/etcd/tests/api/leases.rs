@@ -48,7 +48,7 @@ fn r50_a_lease_deletes_its_keys_after_its_ttl() {
 }
 
 #[test]
-fn r52_r53_a_replaced_leader_neither_renews_nor_ends_a_lease() {
+fn r52_r53_a_deposed_leader_neither_renews_nor_ends_a_lease() {
     let members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .relayed()
@@ -111,7 +111,7 @@ fn a_lock_goes_to_the_oldest_claim_that_still_waits() {
 }
 
 #[test]
-fn an_observer_sees_each_value_of_each_leader() {
+fn election_observer_sees_each_value_of_each_leader() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     let mut observer = block_on(session.client.open("v3electionpb.Election/Observe")).unwrap();
@@ -141,7 +141,7 @@ fn an_observer_sees_each_value_of_each_leader() {
 }
 
 #[test]
-fn a_cancelled_claim_that_holds_the_lock_stays_because_a_recipe_may_have_taken_it() {
+fn cancelled_lock_call_keeps_its_key_if_it_already_holds_the_lock() {
     let members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .relayed()

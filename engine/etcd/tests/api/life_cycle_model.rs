@@ -249,7 +249,7 @@ fn failure_tolerance(healthy: usize, voters: usize) -> isize {
 }
 
 #[test]
-fn the_list_and_the_health_checks_never_overstate_the_tolerance_and_meet_it_at_rest() {
+fn member_list_and_health_checks_never_overstate_fault_tolerance_and_converge_to_it() {
     let mut replaced_directories = 0;
     for seed in 0..100 {
         println!("seed {seed}");

@@ -73,7 +73,7 @@ fn has_ipv6() -> bool {
 }
 
 #[test]
-fn the_address_0_0_0_0_also_serves_ipv6_and_leaves_room_for_named_addresses() {
+fn wildcard_address_also_serves_ipv6_and_coexists_with_specific_addresses() {
     let has_ipv6 = has_ipv6();
     let mut members = Members::new(1, "");
     let [client, named, any, peer] = [0, 1, 2, 100].map(|number| members.port(number));

@@ -126,7 +126,7 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
 }
 
 #[test]
-fn a_member_that_was_removed_while_it_was_down_ends_and_serves_nothing() {
+fn member_removed_while_down_exits_without_serving() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -140,7 +140,7 @@ fn a_member_that_was_removed_while_it_was_down_ends_and_serves_nothing() {
 }
 
 #[test]
-fn a_first_member_that_never_ran_is_listed_and_can_be_removed() {
+fn an_initial_member_that_never_ran_is_listed_and_can_be_removed() {
     let mut members = Members::new(3, "").detection(FailureDetection::Fixed);
     (0..2).for_each(|member| members.start(member));
     let mut session = members.session(0);
@@ -224,7 +224,7 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
 }
 
 #[test]
-fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
+fn sole_member_with_a_wrong_peer_url_is_updated_and_joined_without_a_restart() {
     let mut members = Members::new(1, "").detection(FailureDetection::Fixed);
     let wrong = members.url(100).replace("127.0.0.1", "127.0.0.9");
     members.flags = format!("--initial-advertise-peer-urls={wrong} --initial-cluster=m0={wrong}");
@@ -240,7 +240,7 @@ fn an_only_member_with_a_wrong_url_is_updated_and_joined_without_a_restart() {
 }
 
 #[test]
-fn a_member_that_was_down_does_not_undo_an_update() {
+fn member_that_was_down_does_not_undo_a_peer_url_update() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -299,7 +299,7 @@ fn peers_turn_to_https_one_at_a_time() {
 }
 
 #[test]
-fn an_added_member_that_starts_as_a_first_one_takes_its_assigned_id() {
+fn added_member_started_as_an_initial_member_takes_its_assigned_id() {
     let mut members = Members::new(1, "").started();
     let id = add(&members, &members.session(0), 1, false);
     members.count = 2;
@@ -330,7 +330,7 @@ fn a_refused_removal_does_not_happen_later() {
 }
 
 #[test]
-fn old_members_do_not_start_beside_a_forced_cluster_but_those_that_run_stay() {
+fn after_force_new_cluster_old_members_cannot_start_but_running_ones_continue() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -389,7 +389,7 @@ fn a_survivor_forces_a_new_cluster_once_the_others_have_stopped() {
 }
 
 #[test]
-fn a_member_says_so_if_its_peers_have_become_another_cluster() {
+fn member_reports_that_its_peers_belong_to_another_cluster() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
@@ -404,7 +404,7 @@ fn a_member_says_so_if_its_peers_have_become_another_cluster() {
 }
 
 #[test]
-fn the_alarm_corrupt_stops_all_changes_until_it_is_disarmed() {
+fn corrupt_alarm_blocks_all_writes_until_it_is_disarmed() {
     let frozen = "15 corrupt cluster";
     // The pause outlasts the TTL of the lease.
     Members::new(1, "").started().session(0).run(&format!(

@@ -27,7 +27,7 @@ fn post(members: &Members, path: &str, request: &str) {
 }
 
 #[test]
-fn counters_follow_the_bytes_of_clients_and_the_writes_to_the_disk() {
+fn counters_track_client_traffic_and_disk_writes() {
     let members = Members::new(1, "").started();
     let session = members.session(0);
     let read = || {
@@ -72,7 +72,7 @@ fn counters_follow_the_bytes_of_clients_and_the_writes_to_the_disk() {
 }
 
 #[test]
-fn a_hung_member_fails_on_the_leader_a_dead_one_on_all_and_a_removed_one_has_no_series() {
+fn peer_failure_metrics_distinguish_hung_dead_and_removed_members() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .started();

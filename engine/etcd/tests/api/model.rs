@@ -26,7 +26,7 @@ fn snapshot_bytes(store: &Store) -> Vec<u8> {
 }
 
 #[test]
-fn no_outcome_size_or_saved_byte_depends_on_the_sweep() {
+fn the_results_sizes_and_snapshots_do_not_depend_on_the_compaction_sweep() {
     for seed in 0..8 {
         let mut random = Random { seed, revision: 1 };
         let [mut eager, mut slow, mut lazy] = [(); 3].map(|()| Store::default());

@@ -79,7 +79,7 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
 }
 
 #[test]
-fn restores_of_a_backup_that_is_ahead_of_the_clock_differ_too() {
+fn restores_of_a_backup_ahead_of_the_clock_get_distinct_revisions() {
     let (saved, offset) = (3_000_000_000_000_000, 2_125_000_000_000_000);
     let [first, second] = [offset, offset + 4_000_000].map(|offset| {
         let mut store = Store::default();
@@ -154,7 +154,7 @@ fn an_export_renews_its_leases_until_it_ends() {
 const FROZEN: &str = "put {key: z} => 15 corrupt cluster";
 
 #[test]
-fn an_import_that_freezes_loses_no_acknowledged_write() {
+fn import_that_freezes_its_source_loses_no_acknowledged_write() {
     let (old, new) = (filled_cluster(), Members::new(1, ""));
     let writer = old.session(0);
     let (said, last) = thread::scope(|scope| {
@@ -191,7 +191,7 @@ fn stalling_relay(listener: TcpListener, port: u16) {
 }
 
 #[test]
-fn a_failure_or_a_signal_ends_only_the_own_alarm() {
+fn failed_or_interrupted_transfer_disarms_only_its_own_alarm() {
     let (old, target) = (filled_cluster(), Members::new(1, "").started());
     let mut source = old.session(0);
     source.run("put {key: a, value: stall} \n alarm {action: 1, memberID: 5, alarm: 1}");

@@ -12,7 +12,7 @@ fn three() -> Members {
 }
 
 #[test]
-fn a_rollout_that_waits_for_health_can_empty_every_member() {
+fn health_gated_rollout_can_wipe_every_member_in_turn() {
     let mut members = three();
     members.wait_for_log(0, "Set quorum.founding=all");
     members.session(0).run("puts a");
@@ -27,7 +27,7 @@ fn a_rollout_that_waits_for_health_can_empty_every_member() {
 }
 
 #[test]
-fn a_listed_voter_that_cannot_get_its_vote_is_unhealthy_but_serves() {
+fn listed_voter_that_cannot_be_promoted_is_unhealthy_but_serves() {
     let mut members = Members::new(1, "").started();
     add(&members, &members.session(0), 1, false);
     // The leader gives no vote to a member that it does not reach at its peer URL.
@@ -138,7 +138,7 @@ fn a_second_process_with_the_name_of_a_running_voter_exits() {
 }
 
 #[test]
-fn an_emptied_voter_is_recognized_by_its_peer_url_under_a_new_name() {
+fn a_wiped_voter_is_recognized_by_its_peer_url_under_a_new_name() {
     let mut members = three();
     let id = own_id(&members, 2);
     members.kill(2);

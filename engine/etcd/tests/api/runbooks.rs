@@ -8,7 +8,7 @@ use quorate_testbed::FailureDetection;
 const BEGAN_EMPTY: &str = "has bootstrapped an empty cluster";
 
 #[test]
-fn a_live_backup_of_the_whole_directory_needs_the_flag_that_its_refusal_names() {
+fn live_directory_backup_starts_only_with_the_flag_named_in_the_error() {
     let mut members = Members::new(1, "").started();
     let segment = "m0.etcd/member/wal/__cluster_metadata-0/00000000000000000000.log";
     members.session(0).run("puts a");
@@ -33,7 +33,7 @@ fn a_live_backup_of_the_whole_directory_needs_the_flag_that_its_refusal_names() 
 }
 
 #[test]
-fn only_the_files_of_etcd_2_without_newer_data_stop_a_start() {
+fn etcd_v2_files_prevent_startup_only_if_there_is_no_newer_data() {
     let mut members = Members::new(1, "");
     members.shell("mkdir -p m0.etcd/wal; touch m0.etcd/wal/0-0.wal");
     assert_has(&members.run(&members.words(0)).unwrap_err(), "etcd 2");
@@ -60,7 +60,7 @@ fn a_job_that_copies_the_database_file_fails_also_after_an_upgrade() {
 }
 
 #[test]
-fn an_empty_cluster_beside_an_old_mark_is_a_problem_also_after_a_restart() {
+fn empty_start_in_a_used_directory_is_reported_even_after_a_restart() {
     let mut members = Members::new(1, "").started();
     members.stop(0);
     assert!(!members.log(0).contains(BEGAN_EMPTY));
@@ -92,7 +92,7 @@ fn a_wiped_member_that_rejoins_reports_no_empty_cluster() {
 }
 
 #[test]
-fn an_unreadable_mark_does_not_turn_a_member_into_a_copy() {
+fn unreadable_directory_marker_is_not_mistaken_for_a_copied_directory() {
     let mut members = Members::new(1, "").started();
     members.stop(0);
     // Not even root can read a link to itself.
@@ -101,7 +101,7 @@ fn an_unreadable_mark_does_not_turn_a_member_into_a_copy() {
 }
 
 #[test]
-fn a_bad_renewal_is_reported_with_its_file_before_the_next_start() {
+fn invalid_renewed_certificate_is_reported_with_its_file_before_the_next_start() {
     let members = Members::new(1, "").secured().started();
     let page = members.shell(&format!(
         "curl -s --noproxy '*' --cacert ca.pem --cert cert.pem --key key.pem {}/metrics",
@@ -121,7 +121,7 @@ fn a_bad_renewal_is_reported_with_its_file_before_the_next_start() {
 }
 
 #[test]
-fn a_saved_store_with_an_impossible_bump_is_refused() {
+fn snapshot_with_an_impossible_revision_bump_is_refused() {
     for (bump, is_valid) in [
         (0, true),
         ((1 << 60) - 1, true),

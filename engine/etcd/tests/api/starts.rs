@@ -78,7 +78,7 @@ fn a_wrong_or_unsafe_flag_stops_the_start_and_writes_nothing() {
 }
 
 #[test]
-fn variables_and_a_file_count_and_tuning_gets_one_warning() {
+fn environment_and_config_file_apply_and_ignored_tuning_flags_get_one_warning() {
     let mut members = Members::new(1, "");
     let file = format!(
         "\u{feff}listen-peer-urls: {}\r\nsnapshot-count: 5\r\n",
@@ -102,7 +102,7 @@ fn variables_and_a_file_count_and_tuning_gets_one_warning() {
 }
 
 #[test]
-fn a_member_with_peer_port_0_serves_without_listening_first_and_restarts() {
+fn member_with_peer_port_0_skips_the_bootstrap_delay_and_can_restart() {
     let mut members = Members::new(1, "");
     // With this timeout, the usual wait before bootstrap would take ten minutes.
     let words = format!(
@@ -126,7 +126,7 @@ fn a_member_with_peer_port_0_serves_without_listening_first_and_restarts() {
 }
 
 #[test]
-fn members_that_wait_for_all_say_for_whom() {
+fn bootstrapping_members_report_which_members_they_wait_for() {
     let mut members =
         Members::new(3, "--quorate quorum.founding=all").detection(FailureDetection::Default);
     members.start(0);
@@ -139,7 +139,7 @@ fn members_that_wait_for_all_say_for_whom() {
 
 #[test]
 #[should_panic(expected = "node 0 exited while waiting")]
-fn a_test_whose_member_ends_fails_at_once() {
+fn harness_fails_at_once_when_a_member_exits() {
     Members::new(1, "--quota-backend-bytes=wrong").started();
 }
 
@@ -155,7 +155,7 @@ fn a_directory_of_etcd_stays_untouched() {
 }
 
 #[test]
-fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
+fn secured_cluster_accepts_only_certificates_of_the_current_ca() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .secured()
@@ -185,7 +185,7 @@ fn only_a_certificate_of_the_current_authority_opens_a_secured_cluster() {
 }
 
 #[test]
-fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
+fn expired_certificate_is_refused_without_blocking_a_ca_change() {
     let members = Members::new(1, "").secured().started();
     let (strangers, mut files) = (Members::new(1, "").secured(), members.tls.clone());
     for path in [&mut files.cert, &mut files.key, &mut files.ca_file] {
@@ -217,7 +217,7 @@ fn an_expired_certificate_is_refused_and_keeps_no_old_authority() {
 }
 
 #[test]
-fn a_lone_member_that_wants_certificates_closes_its_default_peer_port() {
+fn sole_member_that_requires_certificates_locks_its_default_peer_port() {
     let mut members = Members::new(1, "").secured();
     // The engine's listener is overridden so that the test does not bind etcd's default peer port.
     let (client, peer) = (members.url(0), members.port(100));
@@ -236,7 +236,7 @@ fn a_lone_member_that_wants_certificates_closes_its_default_peer_port() {
 }
 
 #[test]
-fn a_member_takes_the_peer_url_of_its_entry_in_any_spelling() {
+fn member_matches_its_initial_cluster_peer_url_in_any_spelling() {
     let words = [
         "--listen-peer-urls=http://127.0.0.1:1,http://[::1]:1",
         "--initial-cluster=default=http://[0:0::01]:1",
@@ -266,7 +266,7 @@ fn the_variables_of_bitnami_start_a_member_and_their_values_stay_out_of_the_log(
 }
 
 #[test]
-fn the_flags_of_older_releases_and_the_values_of_go_start_a_member() {
+fn legacy_flags_and_go_value_syntax_are_accepted() {
     let flags = "--debug=F --log-package-levels= --experimental-enable-v2v3= --auto-tls=F \
         --experimental-txn-mode-write-with-shared-buffer --discovery-dial-timeout 2s --proxy off \
         --enable-grpc-gateway=t --max-txn-ops=0x80 --auto-compaction-retention=.5h \

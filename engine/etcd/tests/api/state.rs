@@ -61,7 +61,7 @@ impl StateMachine for CheckedMachine {
 }
 
 #[test]
-fn the_state_survives_the_simulator() {
+fn state_machine_passes_the_simulator() {
     let seeds = std::env::var("SEEDS").map_or(2, |seeds| seeds.parse().unwrap());
     quorate_sim::simulate(0..seeds, CheckedMachine::default, |seed| {
         let command = Random {
@@ -99,7 +99,7 @@ fn filled_store(count: usize) -> Store {
 }
 
 #[test]
-fn a_txn_cannot_scan_all_keys_without_end() {
+fn txn_key_scans_are_bounded() {
     let txn = TxnRequest {
         compare: vec![message("{key: a, end: z}"); 128],
         ..TxnRequest::default()
@@ -111,7 +111,7 @@ fn a_txn_cannot_scan_all_keys_without_end() {
 }
 
 #[test]
-fn r39_a_watch_that_is_behind_gets_no_progress() {
+fn r39_lagging_watch_gets_no_progress_notification() {
     let (keys, mut watches) = (filled_store(3).keys, Watches::default());
     let (stream, _) = watches.open();
     watches

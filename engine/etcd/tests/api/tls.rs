@@ -115,7 +115,7 @@ fn takes_suite(members: &Members, port: u16, suite: &str) -> bool {
 }
 
 #[test]
-fn a_client_certificate_in_the_ca_file_admits_itself_and_signs_no_other() {
+fn client_certificate_in_the_ca_file_is_accepted_but_cannot_act_as_a_ca() {
     let members = Members::new(1, "").secured();
     let authority = Authority::of(&members);
     let mut params = CertificateParams::default();
@@ -190,14 +190,14 @@ fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
 }
 
 #[test]
-fn given_certificates_win_over_self_signed_ones() {
+fn configured_certificates_override_self_signed_ones() {
     let members = Members::new(1, "--auto-tls --peer-auto-tls");
     let members = members.secured().started();
     assert!(!fs::exists(members.path("m0.etcd/fixtures")).unwrap());
 }
 
 #[test]
-fn a_revoked_certificate_opens_no_port_also_with_an_old_session_or_a_damaged_list() {
+fn a_revoked_certificate_is_refused_despite_session_resumption_or_a_damaged_crl() {
     let mut members = Members::new(1, "").secured();
     let (http, metrics) = (members.url(1), members.url(2));
     members.flags += &format!(" --listen-client-http-urls {http} --listen-metrics-urls {metrics}");
@@ -315,7 +315,7 @@ fn peers_call_with_their_own_certificate_and_refuse_other_names_and_revoked_ones
 }
 
 #[test]
-fn without_client_cert_auth_the_name_in_a_certificate_is_no_user() {
+fn certificate_name_is_not_a_user_without_client_cert_auth() {
     let mut members = Members::new(1, "--bcrypt-cost=4").secured();
     members.flags += " --client-cert-auth=false";
     let root = Authority::of(&members).sign("root", 2, "a", |_| {});
@@ -395,7 +395,7 @@ fn a_removed_ca_and_a_revocation_end_their_connections_and_no_others() {
 }
 
 #[test]
-fn a_member_leaves_a_peer_whose_listener_has_a_certificate_of_a_removed_ca() {
+fn member_disconnects_from_a_peer_whose_ca_was_removed() {
     let mut members = Members::new(2, "")
         .detection(FailureDetection::Fixed)
         .secured();

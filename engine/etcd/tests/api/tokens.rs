@@ -10,7 +10,7 @@ use quorate_testbed::FailureDetection;
 const INVALID: &str = "16 invalid auth token";
 
 #[test]
-fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
+fn simple_token_is_valid_on_all_members_until_its_password_or_user_is_removed() {
     let mut members = start_with_auth(Members::new(3, "").detection(FailureDetection::Default));
     let (mut root, first) = (root(&members, 0), ann(&members, 0));
     let with_token = |members: &Members, member| {
@@ -36,7 +36,7 @@ fn a_simple_token_counts_on_each_member_until_its_password_or_user_is_gone() {
 }
 
 #[test]
-fn a_simple_token_ends_when_it_is_not_used() {
+fn unused_simple_token_expires() {
     let members = with_auth(1, "--auth-token-ttl=3");
     let mut session = ann(&members, 0);
     // The pause outlasts the TTL of the token.
@@ -48,7 +48,7 @@ fn a_simple_token_ends_when_it_is_not_used() {
 }
 
 #[test]
-fn an_export_renews_its_leases_after_its_token_has_ended() {
+fn export_renews_its_leases_after_its_token_expires() {
     let members = with_auth(1, "");
     let mut target = members.session(0).client.clone();
     block_on(target.stay_logged_in("ann:ann-secret")).unwrap();
@@ -98,7 +98,7 @@ fn write_keys(members: &Members) {
 }
 
 #[test]
-fn a_signed_token_outlasts_a_restart_but_no_change_of_users_and_no_other_key() {
+fn jwt_survives_a_restart_but_not_a_user_change_or_a_new_signing_key() {
     let mut members = with_auth(1, "");
     write_keys(&members);
     let mut older = None;
@@ -159,7 +159,7 @@ fn wrong_options_of_jwt_stop_the_start() {
 }
 
 #[test]
-fn a_signed_token_from_a_later_state_is_refused() {
+fn jwt_with_a_future_auth_revision_is_refused() {
     let key = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
     let flags = format!("--auth-token=jwt,priv-key={key},sign-method=HS256");
     let [restored, later] = [0; 2].map(|_| with_auth(1, &flags));

@@ -51,7 +51,7 @@ pub fn ann(members: &Members, member: u16) -> Session {
 }
 
 #[test]
-fn a_reversed_range_needs_only_its_first_key() {
+fn a_reversed_range_needs_permission_only_for_its_first_key() {
     let members = with_auth(1, "");
     let ann = ann(&members, 0);
     ann.call("get {key: r, end: a1}").unwrap();
@@ -62,7 +62,7 @@ fn a_reversed_range_needs_only_its_first_key() {
 }
 
 #[test]
-fn only_the_calls_for_anyone_work_without_a_login() {
+fn only_public_rpcs_work_without_a_login() {
     let members = with_auth(1, "");
     let (nobody, ann) = (members.session(0), ann(&members, 0));
     let for_root = "KV/Compact Cluster/MemberAdd Cluster/MemberPromote Cluster/MemberRemove \
@@ -104,7 +104,7 @@ fn only_the_calls_for_anyone_work_without_a_login() {
 }
 
 #[test]
-fn locks_and_elections_need_the_right_to_their_keys() {
+fn locks_and_elections_need_permission_for_their_keys() {
     let members = with_auth(1, "");
     ann(&members, 0).run(&format!(
         "lock {{name: x}} => {DENIED}
@@ -145,7 +145,7 @@ fn a_txn_is_checked_in_both_branches_at_each_depth() {
 }
 
 #[test]
-fn a_lease_shows_and_ends_no_forbidden_key() {
+fn lease_calls_neither_reveal_nor_delete_forbidden_keys() {
     let members = with_auth(1, "");
     ann(&members, 0).run(&format!(
         "ttl {{ID: 1}} => {{grantedTTL: 600}}
@@ -189,7 +189,7 @@ fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
 }
 
 #[test]
-fn a_waiting_lock_that_loses_its_right_leaves_the_queue() {
+fn lock_waiter_that_loses_permission_leaves_the_queue() {
     let members = with_auth(1, "");
     let (mut root, ann) = (root(&members, 0), ann(&members, 0));
     root.run("lock {name: alock}");
@@ -214,7 +214,7 @@ fn a_change_to_the_empty_password_locks_the_user_out() {
 }
 
 #[test]
-fn a_login_succeeds_while_the_same_password_is_set() {
+fn login_succeeds_while_the_same_password_is_set_again() {
     let members = with_auth(1, "");
     let mut root = root(&members, 0);
     let setter = std::thread::spawn(move || {
@@ -231,7 +231,7 @@ fn a_login_succeeds_while_the_same_password_is_set() {
 }
 
 #[test]
-fn a_lock_needs_its_whole_queue_before_it_writes() {
+fn lock_checks_permission_for_its_whole_prefix_before_writing() {
     let members = with_auth(1, "");
     let mut root = root(&members, 0);
     root.run("grant {ID: 2, TTL: 600}");
@@ -241,7 +241,7 @@ fn a_lock_needs_its_whole_queue_before_it_writes() {
 }
 
 #[test]
-fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
+fn permissions_of_many_roles_combine_unless_one_key_is_uncovered() {
     let members = with_auth(1, "");
     let (mut root, mut ann) = (root(&members, 0), ann(&members, 0));
     root.run("grant {ID: 2, TTL: 600}");
@@ -266,7 +266,7 @@ fn many_roles_cover_a_range_and_a_lease_together_unless_one_key_is_missing() {
 }
 
 #[test]
-fn a_watch_ends_when_its_right_does() {
+fn watch_ends_when_its_permission_is_revoked() {
     let members = with_auth(3, "");
     let mut root = root(&members, 0);
     let mut watcher = ann(&members, 1);
@@ -354,7 +354,7 @@ fn no_password_or_token_reaches_a_record_or_the_log() {
 }
 
 #[test]
-fn a_web_page_cannot_write() {
+fn cross_origin_browser_request_cannot_write() {
     let members = Members::new(1, "").started();
     let words = format!(
         "{PUT} -HOrigin:http://page.example {}/v3/kv/put",
@@ -385,7 +385,7 @@ fn curl_receives_each_early_refusal_over_http_2() {
 }
 
 #[test]
-fn the_name_in_a_certificate_is_the_user_of_grpc_but_never_of_json() {
+fn certificate_name_authenticates_grpc_but_never_json_requests() {
     let mut members = Members::new(1, "--bcrypt-cost=4").secured().started();
     // This is rcgen's default common name.
     let name = "'rcgen self signed cert'";
@@ -424,7 +424,7 @@ fn the_name_in_a_certificate_is_the_user_of_grpc_but_never_of_json() {
 }
 
 #[test]
-fn an_open_peer_port_is_named_once_authentication_is_enabled() {
+fn unprotected_peer_port_is_reported_once_auth_is_enabled() {
     let members = with_auth(1, "");
     let warning = format!("anyone who reaches {} can read", members.url(100));
     members.wait_for_log(0, &warning);

@@ -119,7 +119,7 @@ fn r36_a_large_revision_is_split_only_on_request() {
 }
 
 #[test]
-fn r43_a_stalled_watch_gets_all_events_or_hears_of_compact() {
+fn r43_stalled_watch_gets_all_events_or_a_compaction_error() {
     let members = Members::new(1, "").started();
     let mut sessions = [0, 0].map(|member| members.session(member));
     sessions

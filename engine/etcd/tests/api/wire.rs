@@ -27,7 +27,7 @@ fn r07_a_large_request_is_refused() {
 }
 
 #[test]
-fn r62_a_login_fails_and_a_token_does_no_harm() {
+fn r62_without_auth_a_login_fails_and_a_token_is_ignored() {
     let members = Members::new(1, "").started();
     let mut session = members.session(0);
     session
@@ -115,7 +115,7 @@ fn malformed_requests_end_only_their_calls() {
 }
 
 #[test]
-fn a_request_in_gzip_has_the_same_limit() {
+fn size_limit_also_applies_to_gzip_requests() {
     let members = Members::new(1, "").started();
     let session = members.session(0);
     for (bytes, code) in [(100, None), (3 << 20, Some(8))] {
@@ -163,7 +163,7 @@ fn a_large_revision_is_one_chunk_of_a_json_watch() {
 }
 
 #[test]
-fn the_manual_names_only_metrics_that_exist_and_each_limit() {
+fn manual_lists_every_limit_and_only_existing_metrics() {
     let manual = concat!(
         include_str!("../../../../docs/etcd.md"),
         include_str!("../../../../docs/etcd-monitoring.md"),

@@ -45,7 +45,7 @@ fn etcdctl_works_over_mutual_tls() {
 }
 
 #[test]
-fn mutex_election_and_stm_count_exactly() {
+fn mutex_election_and_stm_recipes_lose_no_increment() {
     let members = Members::new(3, "").started();
     output(&mut members.command(&built("recipes"), &members.urls())).unwrap();
     members
@@ -54,7 +54,7 @@ fn mutex_election_and_stm_count_exactly() {
 }
 
 #[test]
-fn a_store_moves_in_under_writes_and_out_again() {
+fn store_is_imported_under_writes_and_exported_again() {
     let (old, ours) = (real_etcd().started(), Members::new(1, ""));
     let mut source = old.session(0);
     source.fill(500, 100);

@@ -125,7 +125,7 @@ fn slow_disk() -> ModelDisk {
 }
 
 #[test]
-fn prometheus_finds_each_metric_a_slow_disk_and_a_dead_member() {
+fn prometheus_scrapes_all_metrics_and_detects_a_slow_disk_and_a_dead_member() {
     // Creating the disk must not disturb a test that needs the whole machine.
     let _machine = MachineLock::acquire().unwrap();
     let disk = slow_disk();
@@ -171,7 +171,7 @@ fn prometheus_finds_each_metric_a_slow_disk_and_a_dead_member() {
 }
 
 #[test]
-fn etcdctl_finds_the_memory_for_its_check_of_the_data_scale() {
+fn etcdctl_check_datascale_finds_the_memory_metric() {
     let members = Members::new(1, "").started();
     let words = format!("--endpoints {} check datascale", members.url(0));
     let report = output(&mut members.command(&built("etcdctl"), &words)).unwrap();

@@ -104,7 +104,7 @@ fn a_snapshot_of_etcd_keeps_history_leases_and_users() {
 }
 
 #[test]
-fn etcd_restores_our_snapshot_and_goes_on_with_it() {
+fn etcd_restores_our_snapshot_and_keeps_serving() {
     let (old, mut new) = (Members::new(1, "").started(), real_etcd());
     fill(&old);
     etcdctl(&old, &format!("{ROOT} snapshot save {}", new.path("file")));
@@ -126,7 +126,7 @@ fn etcd_restores_our_snapshot_and_goes_on_with_it() {
 }
 
 #[test]
-fn a_revision_without_a_key_survives_the_way_back() {
+fn bumped_revision_without_a_key_survives_migration_back_to_etcd() {
     let (old, ours, new) = (real_etcd().started(), Members::new(1, ""), real_etcd());
     old.session(0).run("puts a a");
     etcdctl(&old, &format!("snapshot save {}", ours.path("file")));
@@ -193,7 +193,7 @@ fn etcd_does_not_start_on_our_directory() {
 }
 
 #[test]
-fn kubernetes_moves_in_and_back_under_writes_and_loses_nothing() {
+fn kubernetes_migrates_from_etcd_and_back_under_writes_without_loss() {
     let mut members = real_etcd().started();
     let (kubernetes, url) = (Arc::new(Kubernetes::start(&members)), members.url(0));
     let created = Arc::new(Mutex::new(Vec::new()));

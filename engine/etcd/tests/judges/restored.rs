@@ -34,7 +34,7 @@ fn serves(members: &Members, member: u16) -> bool {
 }
 
 #[test]
-fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
+fn three_members_restored_by_etcdutl_keep_its_store_and_membership() {
     let (old, mut new) = (
         real_etcd().started(),
         Members::new(3, "").detection(FailureDetection::Default),
@@ -68,7 +68,7 @@ fn three_members_keep_the_store_and_the_cluster_of_etcdutl() {
 }
 
 #[test]
-fn a_member_with_default_names_takes_those_of_its_flags() {
+fn member_restored_with_default_names_uses_the_names_in_its_flags() {
     let ((_old, [file, _]), new) = (snapshots(), Members::new(1, "").secured());
     let words = format!("snapshot restore {file} --data-dir m0.etcd");
     output(&mut new.command(&built("etcdutl"), &words)).unwrap();
@@ -84,7 +84,7 @@ fn a_member_with_default_names_takes_those_of_its_flags() {
 }
 
 #[test]
-fn a_forced_member_leaves_the_others_out_and_reads_a_wal_elsewhere() {
+fn force_new_cluster_drops_other_members_and_honours_wal_dir() {
     let (_old, [file, _]) = snapshots();
     let mut new =
         Members::new(3, "--force-new-cluster --wal-dir log").detection(FailureDetection::Default);
@@ -104,7 +104,7 @@ fn a_forced_member_leaves_the_others_out_and_reads_a_wal_elsewhere() {
 }
 
 #[test]
-fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
+fn first_start_killed_after_creating_the_log_starts_over() {
     let ((_old, [file, _]), mut new) = (snapshots(), Members::new(1, ""));
     let restore = format!("restore {file} --data-dir m0.etcd");
     new.run(&restore).unwrap();
@@ -119,7 +119,7 @@ fn a_first_start_that_was_killed_after_it_made_the_log_begins_again() {
 }
 
 #[test]
-fn a_conversion_goes_on_after_a_kill_at_each_step() {
+fn a_conversion_continues_after_a_kill_at_each_step() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, ""));
     etcdutl_restore(&members, 0, &file, "--data-dir fresh");
     // This start fails after the conversion.
@@ -154,7 +154,7 @@ fn a_conversion_goes_on_after_a_kill_at_each_step() {
 }
 
 #[test]
-fn a_folder_of_etcdutl_replaces_ours() {
+fn directory_restored_by_etcdutl_replaces_existing_data() {
     let ((_old, [file, _]), mut members) = (snapshots(), Members::new(1, "").started());
     members.session(0).run("puts b b b");
     members.kill(0);
@@ -165,7 +165,7 @@ fn a_folder_of_etcdutl_replaces_ours() {
 }
 
 #[test]
-fn other_directories_of_etcd_stay_untouched() {
+fn etcd_directories_that_are_not_fresh_restores_stay_untouched() {
     let ((mut old, [file, _]), ours) = (snapshots(), Members::new(1, ""));
     let refuses = |dir: &str, text: &str| {
         let list = || ours.shell(&format!("find {dir} -printf '%p %s %T@\\n'"));
@@ -214,7 +214,7 @@ fn started_on(files: &[Option<&String>]) -> Members {
 }
 
 #[test]
-fn an_empty_or_differing_member_gives_no_majority() {
+fn empty_or_differently_restored_member_forms_no_majority() {
     let (_old, [one, two]) = snapshots();
     let (one, two) = (Some(&one), Some(&two));
     let clusters = [&[one, None][..], &[one, None, None], &[one, two]].map(started_on);
@@ -235,7 +235,7 @@ fn an_empty_or_differing_member_gives_no_majority() {
 }
 
 #[test]
-fn a_differing_member_never_votes_beside_two_equal_ones() {
+fn member_restored_from_another_snapshot_never_votes_with_two_matching_ones() {
     let (_old, [one, two]) = snapshots();
     let mut members = started_on(&[Some(&one), Some(&one), Some(&two)]);
     members.session(0).run("get {key: a} => {rev: 2}");
@@ -246,7 +246,7 @@ fn a_differing_member_never_votes_beside_two_equal_ones() {
 }
 
 #[test]
-fn an_empty_member_copies_the_store_of_two_equal_ones() {
+fn empty_member_copies_the_store_of_two_identically_restored_members() {
     let (_old, [one, _]) = snapshots();
     let members = started_on(&[Some(&one), Some(&one), None]);
     members.session(2).run("get {key: a} => {rev: 2, count: 1}");

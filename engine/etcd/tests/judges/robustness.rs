@@ -67,12 +67,12 @@ fn passes(kind: &str) {
 }
 
 #[test]
-fn puts_deletes_and_leases_pass_and_a_dropped_event_fails() {
+fn robustness_check_passes_for_puts_deletes_and_leases_and_detects_a_dropped_event() {
     passes("etcd");
 }
 
 #[test]
-fn the_traffic_of_kubernetes_passes_and_a_dropped_event_fails() {
+fn robustness_check_passes_for_kubernetes_traffic_and_detects_a_dropped_event() {
     passes("kubernetes");
 }
 

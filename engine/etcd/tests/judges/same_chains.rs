@@ -48,7 +48,7 @@ fn verdicts([leaf, intermediate, root]: [Vec<u8>; 3]) -> [Result<(), rustls::Err
 }
 
 #[test]
-fn every_difference_from_go_is_a_listed_refusal() {
+fn certificate_chain_verdicts_match_go_except_for_listed_refusals() {
     let (mut differences, mut accepted, mut forged) = (Vec::new(), 0, 0);
     for line in output(&mut Command::new(built("chains"))).unwrap().lines() {
         let judged: Judged = serde_json::from_str(line).unwrap();

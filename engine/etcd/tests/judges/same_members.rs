@@ -121,6 +121,6 @@ fn observations(program: &str) -> Vec<String> {
 }
 
 #[test]
-fn the_list_and_the_tolerance_of_failures_follow_those_of_etcd() {
+fn member_list_and_fault_tolerance_match_etcd() {
     assert_eq!(observations(PROGRAM), observations(&built("server")));
 }

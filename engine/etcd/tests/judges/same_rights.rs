@@ -197,7 +197,7 @@ fn normalize_response(result: quorate_etcd::api::error::Result<Value>) -> Value 
 }
 
 #[test]
-fn users_get_the_rights_and_the_responses_of_etcd() {
+fn permission_checks_and_responses_match_etcd() {
     let mut seen = BTreeSet::new();
     for seed in 0..std::env::var("SEEDS").map_or(3, |seeds| seeds.parse().unwrap()) {
         let sides = [real_etcd(), Members::new(1, "")].map(|mut members| {

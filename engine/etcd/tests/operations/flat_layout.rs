@@ -37,7 +37,7 @@ fn filled_cluster() -> Members {
 }
 
 #[test]
-fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
+fn member_without_its_member_directory_starts_empty_and_keeps_the_old_files() {
     let mut members = filled_cluster();
     fs::write(data(&members, "notes"), "").unwrap();
     fs::rename(data(&members, "member"), members.path("wiped-1")).unwrap();
@@ -76,7 +76,7 @@ fn a_member_without_its_folder_starts_empty_and_keeps_the_old_files() {
 }
 
 #[test]
-fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
+fn member_directory_from_another_data_directory_is_refused() {
     let mut members = filled_cluster();
     members.kill(0);
     fs::rename(data(&members, "member"), members.path("copy")).unwrap();
@@ -94,7 +94,7 @@ fn a_folder_from_another_directory_is_refused_because_it_has_no_data() {
 }
 
 #[test]
-fn an_older_copy_of_the_folder_is_refused() {
+fn older_copy_of_the_member_directory_is_refused() {
     let mut members = filled_cluster();
     let marked = data(&members, "member/wal/quorate-etcd.wal");
     let older = fs::read(&marked).unwrap();
@@ -106,7 +106,7 @@ fn an_older_copy_of_the_folder_is_refused() {
 }
 
 #[test]
-fn a_kill_while_the_folder_is_made_wipes_nothing() {
+fn kill_while_creating_the_member_directory_loses_no_data() {
     let mut members = filled_cluster();
     for is_renamed in [true, false] {
         members.kill(0);
@@ -124,7 +124,7 @@ fn a_kill_while_the_folder_is_made_wipes_nothing() {
 }
 
 #[test]
-fn members_that_join_an_older_cluster_keep_its_layout_and_can_go_back() {
+fn members_that_join_an_older_cluster_keep_its_layout_and_can_downgrade() {
     let mut members = Members::new(3, "").detection(FailureDetection::Default);
     create(&mut members);
     members.session(0).run("until puts a");
@@ -145,7 +145,7 @@ fn members_that_join_an_older_cluster_keep_its_layout_and_can_go_back() {
 }
 
 #[test]
-fn the_switch_moves_the_data_into_the_folder_despite_a_kill_at_any_step() {
+fn layout_migration_completes_despite_a_kill_at_any_step() {
     let mut members = filled_cluster();
     let upgrade = format!("upgrade --endpoint {}", members.url(0));
     assert_has(&members.run(&upgrade).unwrap(), "has version 2");

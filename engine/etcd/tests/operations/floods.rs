@@ -154,7 +154,7 @@ fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
 }
 
 #[test]
-fn unread_leaders_and_keys_of_a_lease_are_not_copied() {
+fn unread_leader_and_lease_key_responses_do_not_copy_their_data() {
     let members = Members::new(1, "").started();
     let (mut writer, mut frames) = (
         members.session(0),
@@ -190,7 +190,7 @@ fn unread_leaders_and_keys_of_a_lease_are_not_copied() {
 }
 
 #[test]
-fn a_page_does_not_wait_for_larger_lists() {
+fn small_paginated_range_is_not_starved_by_larger_ranges() {
     let members = Members::new(1, "").started();
     let (writer, mut frames) = (
         members.session(0),
@@ -246,7 +246,7 @@ fn a_page_does_not_wait_for_larger_lists() {
 }
 
 #[test]
-fn unread_events_end_their_streams_when_compact_has_passed_too_many() {
+fn watch_stream_ends_when_too_many_unread_events_are_compacted() {
     let members = Members::new(1, "").started();
     let (mut writer, mut frames) = (
         members.session(0),
@@ -269,7 +269,7 @@ fn unread_events_end_their_streams_when_compact_has_passed_too_many() {
 }
 
 #[test]
-fn a_member_holds_one_store_while_it_loads_a_snapshot() {
+fn member_keeps_only_one_store_in_memory_while_loading_a_snapshot() {
     let flags = "--quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let members = Members::new(3, flags)
         .detection(FailureDetection::Fixed)
@@ -322,7 +322,7 @@ fn a_member_holds_one_store_while_it_loads_a_snapshot() {
 }
 
 #[test]
-fn unfinished_requests_take_bounded_memory_and_end() {
+fn incomplete_requests_use_bounded_memory_and_time_out() {
     let members = Members::new(1, "").started();
     let (session, before) = (members.session(0), peak_mib(&members));
     let half = bytes::Bytes::from([&[0, 0, 32, 0, 0][..], &vec![0; 1 << 20]].concat());

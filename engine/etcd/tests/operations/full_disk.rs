@@ -39,7 +39,7 @@ impl Drop for Disk {
 }
 
 #[test]
-fn an_only_member_refuses_writes_and_serves_reads_also_after_a_restart() {
+fn a_sole_member_refuses_writes_and_serves_reads_also_after_a_restart() {
     let members = Members::new(1, "");
     let disk = Disk::of(&members, 0);
     let mut members = members.started();
@@ -110,7 +110,7 @@ fn a_member_that_cannot_follow_ends_its_watches_and_fails_no_liveness_probe() {
 }
 
 #[test]
-fn two_full_members_of_three_stop_writes_and_no_read() {
+fn two_full_disks_of_three_block_writes_but_not_reads() {
     let members = Members::new(3, "").detection(FailureDetection::Default);
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
     let mut members = members.started();
@@ -134,7 +134,7 @@ fn two_full_members_of_three_stop_writes_and_no_read() {
 }
 
 #[test]
-fn a_follower_serves_reads_while_a_full_leader_refuses_its_writes() {
+fn follower_serves_reads_while_a_leader_with_a_full_disk_refuses_writes() {
     let members = Members::new(3, "");
     let disks = [0, 1, 2].map(|member| Disk::of(&members, member));
     let members = members.started();

@@ -7,7 +7,7 @@ use quorate_testbed::archives;
 use std::path::Path;
 
 #[test]
-fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_goes_back() {
+fn a_secured_cluster_of_the_last_release_is_upgraded_under_load_and_downgrades() {
     secured_upgrade_and_downgrade("e9249222");
 }
 
@@ -35,7 +35,7 @@ fn store_directory(commit: &str, archive: &Path) {
 }
 
 #[test]
-fn the_stored_directory_of_each_earlier_release_opens_whole_and_takes_writes() {
+fn stored_directory_of_each_earlier_release_opens_intact_and_accepts_writes() {
     for commit in ["a60afe8", "8a29883e"] {
         let name = format!("tests/operations/stored/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);

@@ -78,7 +78,7 @@ fn switch(
 }
 
 #[test]
-fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
+fn cluster_upgrades_under_load_adopts_its_cluster_token_and_downgrades() {
     let flags = "--initial-cluster-token=ours \
                  --quorate metadata.log.max.record.bytes.between.snapshots=65536";
     let (old, mut members) = (
@@ -118,7 +118,7 @@ fn a_cluster_is_upgraded_under_load_takes_its_token_and_goes_back() {
 }
 
 #[test]
-fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_goes_back() {
+fn a_secured_cluster_of_0_4_0_is_upgraded_under_load_and_downgrades() {
     secured_upgrade_and_downgrade("8a29883e");
 }
 
@@ -237,7 +237,7 @@ fn leases_are_renewed_through_a_leader_of_the_older_release() {
 }
 
 #[test]
-fn new_calls_wait_for_the_upgrade_which_stops_an_older_observer() {
+fn new_rpcs_need_the_version_upgrade_which_stops_an_older_observer() {
     let mut members = mixed_version_cluster("--bcrypt-cost=4");
     let upgrade = format!("upgrade --endpoint {}", members.url(1));
     let session = members.session(1);
@@ -293,7 +293,7 @@ fn a_new_member_joins_a_leader_of_the_older_release() {
 }
 
 #[test]
-fn a_restored_member_goes_back_with_its_revision() {
+fn restored_member_keeps_its_revision_after_a_downgrade() {
     let (old, mut new) = (mixed_version_cluster(""), Members::new(1, ""));
     old.session(0).run("put {key: a, value: b}");
     let parts = old

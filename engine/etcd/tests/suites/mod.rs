@@ -125,7 +125,7 @@ fn show(text: &str) {
 }
 
 #[test]
-fn each_test_of_etcd_passes_unless_the_list_names_it() {
+fn each_upstream_etcd_test_passes_unless_listed_as_excluded() {
     let runner = Runner::build(&SUITES.map(|(suite, _)| suite));
     let all = Vec::from_iter(SUITES.iter().flat_map(|(suite, _)| runner.tests_of(suite)));
     let (listed, patterns) = (left_out(&all), std::env::var("SUITES").ok());

@@ -170,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_second_call_signs_by_the_same_authority_and_replaces_nothing() {
+    fn second_run_reuses_the_ca_and_overwrites_nothing() {
         let dir = tempfile::tempdir().unwrap();
         let now_s = 1_800_000_000;
         let first = Authority::open(dir.path(), now_s).unwrap();
@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn certificate_without_its_own_key_signs_nothing() {
+    fn ca_certificate_without_its_matching_key_signs_nothing() {
         let [first, second] = [(); 2].map(|()| tempfile::tempdir().unwrap());
         let fault = || Authority::open(second.path(), 0).err().unwrap().to_string();
         let foreign = Authority::open(first.path(), 0).unwrap().path();

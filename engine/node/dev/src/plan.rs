@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ports_that_do_not_exist_are_refused() {
+    fn out_of_range_ports_are_refused() {
         assert!(check_ports(65_383, 3).is_ok());
         let fault = check_ports(65_384, 3).unwrap_err();
         assert!(matches!(fault, DevError::PortsTooHigh { last: 65_536, .. }));

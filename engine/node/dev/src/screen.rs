@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_table_is_redrawn_in_place_below_what_was_said() {
+    fn table_is_redrawn_in_place_below_printed_messages() {
         let text = written(true, |screen| {
             screen.show(vec!["a".into(), "b".into()]).unwrap();
             screen.print_line("gone").unwrap();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn an_ended_table_is_erased_and_not_drawn_again() {
+    fn closed_table_is_erased_and_not_redrawn() {
         let text = written(true, |screen| {
             screen.show(vec!["a".into()]).unwrap();
             screen.end_table().unwrap();
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn elsewhere_there_are_plain_lines_and_no_table() {
+    fn non_terminal_output_has_plain_lines_and_no_table() {
         let text = written(false, |screen| {
             screen.show(vec!["a".into()]).unwrap();
             screen.print_line("gone").unwrap();

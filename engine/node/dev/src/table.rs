@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reassignment_and_what_it_waits_for_have_a_line() {
+    fn table_shows_a_reassignment_and_what_it_waits_for() {
         let mut status = status(NOW);
         status.observers = status.current_voters.split_off(2);
         status.observers[0].last_fetch_timestamp = NOW;
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_leader_only_processes_are_known() {
+    fn table_shows_only_process_state_without_a_leader() {
         let lines = lines(&[voter(1), gone(2, NOW)], None, NOW);
         assert!(lines[1].ends_with("running"));
         assert!(lines[2].ends_with("stopped: killed by SIGKILL"));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_voter_is_gone_although_it_fetched_a_moment_ago() {
+    fn killed_voter_is_shown_as_stopped_despite_a_recent_fetch() {
         assert!(state(&gone(2, NOW), Some(&status(NOW)), NOW).starts_with("stopped"));
         assert_eq!(
             state(&voter(2), Some(&status(NOW - 4000)), NOW),
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_gone_voter_that_fetches_again_was_started_by_somebody_else() {
+    fn exited_voter_that_fetches_again_is_shown_as_started_externally() {
         let again = state(&gone(2, NOW - 5000), Some(&status(NOW)), NOW);
         assert!(again.starts_with("follower (started again"), "{again}");
         let leads = state(&gone(1, NOW - 5000), Some(&status(NOW)), NOW);

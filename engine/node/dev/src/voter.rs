@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_reason_of_a_failure_is_the_last_one_of_this_run() {
+    fn failure_reason_is_the_last_error_logged_by_this_run() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log.txt");
         let old = "quorate: an older reason\n";
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_are_told_in_words() {
+    fn exit_statuses_are_described_in_words() {
         for (raw, words) in [
             (0, "exit code 0"),
             (256, "exit code 1"),

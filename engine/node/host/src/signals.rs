@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_second_signal_hurries_the_stop_and_the_third_ends_it() {
+    fn second_signal_speeds_up_shutdown_and_the_third_exits() {
         let stop = StopRequest::default();
         assert!(escalate_stop(&stop, SIGTERM));
         assert!(stop.graceful.load(Ordering::Acquire));

@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quoted_name_with_a_period_stays_whole() {
+    fn advice_splitting_keeps_a_quoted_name_with_a_period_intact() {
         let errors = ["no \"a. x\". Retry", "no \"b. x\". Retry"];
         assert_eq!(
             join_errors(&errors.map(str::to_owned)),

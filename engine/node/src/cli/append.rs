@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_end_with_newlines_or_with_the_input() {
+    fn lines_end_at_a_newline_or_at_end_of_input() {
         assert_eq!(lines_of(b"a\n\nb\r\nc"), [&b"a"[..], b"", b"b\r", b"c"]);
         assert_eq!(lines_of(b"a\n"), [b"a"]);
         assert!(lines_of(b"").is_empty());
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_into_a_batch_is_refused_by_its_line() {
+    fn input_too_large_for_a_batch_is_refused_with_its_line_number() {
         let long = vec![b'x'; BATCH_BYTES_MAX + 1];
         assert_eq!(lines_of(&long), [&long[..]], "cut above the limit only");
         let fault = batch(None, std::slice::from_ref(&long), 0).unwrap_err();

@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn json_has_the_promised_keys() {
+    fn json_output_has_the_documented_keys() {
         let quorum = Quorum::of(&response()).unwrap();
         let json: serde_json::Value = serde_json::to_value(&quorum).unwrap();
         let expected = serde_json::json!({
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_does_not_fetch_is_down_whatever_the_own_clock_says() {
+    fn voter_that_does_not_fetch_is_shown_as_down_regardless_of_the_local_clock() {
         let mut response = response();
         let voters = [
             replica(1, 90, 9_000),
@@ -393,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_has_lost_its_majority_with_silent_voters_but_not_after_its_election() {
+    fn silent_voters_mean_a_lost_majority_except_right_after_an_election() {
         for (fetched_ms, is_lost) in [(-1, false), (9_000, false), (6_000, true)] {
             let mut response = response();
             response.topics[0].partitions[0].current_voters = vec![
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_without_the_partition_is_none() {
+    fn response_without_the_partition_yields_no_description() {
         assert!(Quorum::of(&DescribeQuorumResponse::default()).is_none());
     }
 }

@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_a_line_and_its_records_stand_below() {
+    fn dump_prints_one_line_per_batch_with_its_records_below() {
         let mut builder = BatchBuilder::new(Offset(40), Epoch(3));
         builder.push(NewRecord::value(1, b"hello"));
         builder.push(NewRecord {
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_without_segments_is_not_a_sound_log() {
+    fn directory_without_segments_fails_verification() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("__cluster_metadata-0");
         fs::create_dir(&log).unwrap();
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn control_batches_say_what_they_are() {
+    fn dump_shows_the_type_of_control_batches() {
         let change = LeaderChange {
             leader_id: 2,
             voters: vec![1, 2],

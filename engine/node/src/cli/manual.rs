@@ -43,7 +43,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn every_command_has_a_page_with_its_examples() {
+    fn every_command_has_a_man_page_with_its_examples() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("man1");
         man(Some(&path)).unwrap();
@@ -63,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn every_shell_gets_a_script_that_knows_the_commands() {
+    fn completion_script_of_every_shell_lists_the_commands() {
         use clap::ValueEnum;
         for shell in clap_complete::Shell::value_variants() {
             let mut script = Vec::new();

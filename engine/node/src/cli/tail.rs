@@ -237,20 +237,20 @@ mod tests {
     }
 
     #[test]
-    fn records_are_lines() {
+    fn text_output_prints_one_line_per_record() {
         assert_eq!(text(&record(None, Some(b"hello"))), "5: hello");
         assert_eq!(text(&record(Some(b"k"), Some(b"v"))), "5: k = v");
         assert_eq!(text(&record(Some(b"k"), None)), "5: k = (no value)");
     }
 
     #[test]
-    fn a_record_cannot_write_to_the_terminal() {
+    fn terminal_control_characters_in_records_are_escaped() {
         let line = text(&record(None, Some(b"a\x1b[2J\nb\tc\xff")));
         assert_eq!(line, "5: a\\u{1b}[2J\\nb\tc\u{fffd}");
     }
 
     #[test]
-    fn records_are_json_objects() {
+    fn json_output_prints_one_object_per_record() {
         let json = |key, value| {
             let (record, metadata) = (&record(key, value), None);
             serde_json::to_value(JsonRecord { record, metadata }).unwrap()

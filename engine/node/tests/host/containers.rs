@@ -34,7 +34,7 @@ fn assert_serves(node: &mut Started, flags: &[&str], words: &str, risk: &str) {
     assert!(metrics.body.contains(&sample), "{}", metrics.body);
 }
 
-pub fn start_takes_the_layer_of_a_container_with_one_warning() -> TestResult {
+pub fn start_accepts_a_container_overlay_with_one_warning() -> TestResult {
     let dir = scratch_dir();
     let Ok(layer) = Mounted::overlay("", dir.path()) else {
         return skip("the right to mount an overlayfs");
@@ -44,7 +44,7 @@ pub fn start_takes_the_layer_of_a_container_with_one_warning() -> TestResult {
     Ok(())
 }
 
-pub fn start_takes_a_volatile_layer_only_with_the_key() -> TestResult {
+pub fn start_accepts_a_volatile_overlay_only_with_the_override_setting() -> TestResult {
     let dir = scratch_dir();
     let Ok(layer) = Mounted::overlay(",volatile", dir.path()) else {
         return skip("the right to mount a volatile overlayfs");

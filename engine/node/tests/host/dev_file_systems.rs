@@ -43,7 +43,7 @@ fn assert_warned_twice(dir: &Path, file_system: &str) -> TestResult {
     Ok(())
 }
 
-pub fn dev_runs_in_memory_and_warns_once_a_start() -> TestResult {
+pub fn dev_runs_on_tmpfs_and_warns_once_per_start() -> TestResult {
     let dir = scratch_dir();
     match Mounted::new("tmpfs", "size=1g", dir.path()) {
         Ok(memory) => assert_warned_twice(&memory.0, "tmpfs"),
@@ -60,7 +60,7 @@ pub fn dev_runs_without_direct_io() -> TestResult {
     }
 }
 
-pub fn dev_runs_in_the_layer_of_a_container() -> TestResult {
+pub fn dev_runs_on_a_container_overlay() -> TestResult {
     let dir = scratch_dir();
     match Mounted::overlay("", dir.path()) {
         Ok(container) => assert_warned_twice(&container.0, "overlayfs"),

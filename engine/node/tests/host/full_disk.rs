@@ -151,11 +151,11 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
     Ok(voter.stop(1)?)
 }
 
-pub fn a_full_ext4_refuses_until_there_is_room() -> TestResult {
+pub fn full_ext4_refuses_appends_until_space_is_freed() -> TestResult {
     refuses_until_there_is_room(Kind::Ext4)
 }
 
-pub fn a_full_xfs_refuses_until_there_is_room() -> TestResult {
+pub fn full_xfs_refuses_appends_until_space_is_freed() -> TestResult {
     refuses_until_there_is_room(Kind::Xfs)
 }
 
@@ -181,7 +181,7 @@ pub fn voters_on_full_xfs_elect_a_leader() -> TestResult {
     Ok(())
 }
 
-pub fn a_full_btrfs_refuses_until_there_is_room() -> TestResult {
+pub fn full_btrfs_refuses_appends_until_space_is_freed() -> TestResult {
     refuses_until_there_is_room(Kind::Btrfs)
 }
 
@@ -229,11 +229,11 @@ pub fn a_file_system_that_becomes_read_only_stops_the_node() -> TestResult {
     Ok(())
 }
 
-pub fn a_device_of_an_ext4_that_fails_stops_the_node() -> TestResult {
+pub fn device_failure_under_ext4_stops_the_node() -> TestResult {
     stops_when_its_device_fails(Kind::Ext4)
 }
 
-pub fn a_device_of_an_xfs_that_fails_stops_the_node() -> TestResult {
+pub fn device_failure_under_xfs_stops_the_node() -> TestResult {
     stops_when_its_device_fails(Kind::Xfs)
 }
 
@@ -256,7 +256,7 @@ fn append_everywhere(voters: &Voters, line: &str) -> TestResult {
 
 /// Freezes the leader's disk, so that its writes never complete. Another voter must take over, and
 /// the old leader must catch up once its disk resumes.
-pub fn a_leader_whose_disk_stands_still_hands_over() -> TestResult {
+pub fn leader_with_a_stalled_disk_transfers_leadership() -> TestResult {
     let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
@@ -283,7 +283,7 @@ pub fn a_leader_whose_disk_stands_still_hands_over() -> TestResult {
     Ok(voters.stop_all()?)
 }
 
-pub fn a_follower_whose_disk_stands_still_is_not_ready() -> TestResult {
+pub fn follower_with_a_stalled_disk_is_not_ready() -> TestResult {
     let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),
@@ -313,7 +313,7 @@ pub fn a_follower_whose_disk_stands_still_is_not_ready() -> TestResult {
 
 /// Fills the leader's disk. Another voter must take over and accept records. The full voter must
 /// still vote, and must catch up once it has free space.
-pub fn a_leader_with_a_full_disk_hands_over_votes_and_catches_up() -> TestResult {
+pub fn leader_with_a_full_disk_steps_down_still_votes_and_catches_up() -> TestResult {
     let mut three = match OnDisks::configure(3, Kind::Ext4) {
         Ok(three) => three,
         Err(reason) => return skip(&format!("no disk can be made here ({reason})")),

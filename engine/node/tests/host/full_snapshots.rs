@@ -24,7 +24,7 @@ fn update(client: &mut RawClient, number: usize) -> bool {
     client.produce(&builder.build()).expect("a response").error == 0
 }
 
-pub fn compacted_log_keeps_room_for_its_snapshot_and_goes_on_after_a_full_disk() -> TestResult {
+pub fn compacted_log_reserves_snapshot_space_and_survives_a_full_disk() -> TestResult {
     let dir = scratch_dir();
     let disk = match LoopDisk::new(dir.path(), "disk", Kind::Ext4) {
         Ok(disk) => disk,

@@ -48,7 +48,7 @@ fn uses_io_uring(voters: &Voters, id: i32) -> bool {
     has_io_uring(voters.process(id).expect("it runs"))
 }
 
-pub fn asked_for_uring_a_node_refuses_at_once_and_touches_nothing() -> TestResult {
+pub fn node_that_requires_unavailable_io_uring_fails_at_once_and_writes_nothing() -> TestResult {
     let voter = fixed_voter().setting("io.engine=uring").format()?;
     let before = contents(&voter.data_dir(1));
     for (calls, errno, blamed) in cases() {
@@ -63,7 +63,7 @@ pub fn asked_for_uring_a_node_refuses_at_once_and_touches_nothing() -> TestResul
     Ok(())
 }
 
-pub fn left_the_choice_a_node_and_its_clients_do_without_io_uring() -> TestResult {
+pub fn auto_engine_runs_node_and_clients_without_io_uring() -> TestResult {
     for (calls, errno, blamed) in cases() {
         let filter = Filter::forbid(&calls, errno);
         let prepare = move |command: &mut Command| filter.apply_to(command);
@@ -145,7 +145,7 @@ pub fn without_io_uring_each_commit_is_flushed() -> TestResult {
     Ok(())
 }
 
-pub fn voters_change_over_to_threads_under_load_and_lose_nothing() -> TestResult {
+pub fn voters_switch_to_the_thread_engine_under_load_without_loss() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 4);

@@ -207,7 +207,7 @@ fn allowed_syscalls(profile: &Value) -> Vec<&str> {
     names.map(|name| name.as_str().expect("a name")).collect()
 }
 
-pub fn the_profile_is_well_formed_and_names_real_calls_once() -> TestResult {
+pub fn seccomp_profile_is_well_formed_and_lists_real_syscalls_once() -> TestResult {
     let profile = profile();
     assert_eq!(profile["defaultAction"], "SCMP_ACT_ERRNO");
     let (names, numbers) = (allowed_syscalls(&profile), numbers());
@@ -244,7 +244,7 @@ pub fn filter() -> Filter {
     Filter::kill_unless(&calls)
 }
 
-pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
+pub fn nodes_run_under_the_seccomp_profile_on_either_io_engine() -> TestResult {
     let filter = filter();
     // This covers `format` and `server`. The Kubernetes test runs `start` under the profile.
     let mut voters = fault_voters(3)
@@ -291,7 +291,7 @@ pub fn nodes_live_under_the_profile_on_either_engine() -> TestResult {
 }
 
 /// Also covers the node, which replaces its user and ACL files in the same way as `user add`.
-pub fn a_file_of_users_is_replaced_under_the_profile() -> TestResult {
+pub fn users_file_can_be_replaced_under_the_seccomp_profile() -> TestResult {
     let voter = fixed_voter().format()?;
     for name in ["first", "second"] {
         let mut add = Command::new(QUORATE);

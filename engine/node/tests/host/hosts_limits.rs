@@ -51,7 +51,7 @@ fn proc_line(pid: u32, file: &str, start: &str) -> String {
     line.expect("a line of it")[start.len()..].trim().to_owned()
 }
 
-pub fn three_servers_of_a_user_without_rights_live_with_8_mib_of_locked_memory() -> TestResult {
+pub fn three_unprivileged_servers_run_with_8_mib_of_locked_memory() -> TestResult {
     if !rustix::process::getuid().is_root() {
         return skip("only root can become another user");
     }

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Instant;
 
-pub fn a_quorum_lives_on_ipv6() -> TestResult {
+pub fn quorum_works_over_ipv6() -> TestResult {
     if let Err(error) = TcpListener::bind("[::1]:0") {
         return skip(&format!("this host has no IPv6 loopback address ({error})"));
     }
@@ -160,7 +160,7 @@ fn voters_by_name(names: &Names) -> TestResult<Voters> {
 
 const ALL: [(i32, &str); 3] = [(1, "127.0.0.1"), (2, "127.0.0.2"), (3, "127.0.0.3")];
 
-pub fn names_that_come_late_or_move_are_found() -> TestResult {
+pub fn host_names_that_resolve_late_or_change_address_are_reached() -> TestResult {
     let dir = scratch_dir();
     let names = match Names::new(dir.path()) {
         Ok(names) => names,
@@ -209,7 +209,7 @@ pub fn names_that_come_late_or_move_are_found() -> TestResult {
     Ok(())
 }
 
-pub fn a_resolver_that_hangs_holds_nobody_up() -> TestResult {
+pub fn hung_dns_resolver_blocks_no_node() -> TestResult {
     let dir = scratch_dir();
     // This resolver receives queries and never responds.
     let resolver = match UdpSocket::bind("127.0.0.253:53") {

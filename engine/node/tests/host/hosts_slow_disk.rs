@@ -40,7 +40,7 @@ impl Drop for Throttle {
     }
 }
 
-pub fn a_leader_whose_disk_falls_behind_hands_over() -> TestResult {
+pub fn a_leader_whose_disk_falls_behind_transfers_leadership() -> TestResult {
     let dir = scratch_dir();
     let disks: Result<Vec<_>, _> = (1..=3)
         .map(|id| LoopDisk::new(dir.path(), &format!("disk-{id}"), Kind::Ext4))

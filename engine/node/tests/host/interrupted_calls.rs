@@ -9,7 +9,7 @@ use std::process::Command;
 /// The interruptible system calls that the storage layer makes directly.
 const CALLS: [&str; 4] = ["fallocate", "flock", "ftruncate", "statfs"];
 
-pub fn interrupted_calls_are_made_again_and_the_disk_is_no_failed_one() -> TestResult {
+pub fn interrupted_syscalls_are_retried_and_not_treated_as_disk_failure() -> TestResult {
     let mut tried = Command::new("strace");
     tried.args(["-qq", "-o", "/dev/null", "true"]);
     if !tried.status().is_ok_and(|status| status.success()) {

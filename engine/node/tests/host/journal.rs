@@ -4,7 +4,7 @@ use crate::common::{
     FailureDetection, Kind, LoopDisk, TestResult, WAIT_LIMIT, pause, run, scratch_dir, skip, voters,
 };
 
-pub fn followers_commit_while_the_journal_of_the_leader_stands_still() -> TestResult {
+pub fn followers_commit_while_the_leaders_file_system_journal_stalls() -> TestResult {
     let dir = scratch_dir();
     let below = match LoopDisk::for_dev(dir.path(), "below", Kind::Ext4) {
         Ok(below) => below,

@@ -8,11 +8,11 @@ use std::path::Path;
 use std::process::Command;
 use yaml_rust2::{Yaml, YamlLoader};
 
-pub fn the_example_fits_the_schemas() -> TestResult {
+pub fn example_manifests_match_the_kubernetes_schemas() -> TestResult {
     check_schemas("kubernetes.yaml")
 }
 
-pub fn the_secured_example_fits_the_schemas() -> TestResult {
+pub fn secured_example_manifests_match_the_kubernetes_schemas() -> TestResult {
     check_schemas("kubernetes-secured.yaml")
 }
 

@@ -28,7 +28,7 @@ fn suspend_raft_thread(pid: u32) -> TestResult<bool> {
     Ok(ask(libc::PTRACE_SEIZE) && ask(libc::PTRACE_INTERRUPT))
 }
 
-pub fn the_watchdog_is_fed_only_while_the_raft_loop_turns() -> TestResult {
+pub fn watchdog_is_notified_only_while_the_raft_loop_makes_progress() -> TestResult {
     let dir = tempfile::tempdir()?;
     let path = dir.path().join("notify");
     let systemd = UnixDatagram::bind(&path)?;
@@ -64,7 +64,7 @@ pub fn the_watchdog_is_fed_only_while_the_raft_loop_turns() -> TestResult {
     Ok(())
 }
 
-pub fn sigterm_ends_a_node_that_opens_its_log_also_as_process_1() -> TestResult {
+pub fn sigterm_stops_a_node_during_log_recovery_even_as_pid_1() -> TestResult {
     let dir = scratch_dir();
     let contained = dir.path().join("contained");
     let unshare = "unshare --map-root-user --pid --kill-child";

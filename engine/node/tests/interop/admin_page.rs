@@ -27,7 +27,7 @@ fn column(browser: &Browser, number: usize) -> Vec<String> {
 }
 
 #[test]
-fn the_page_shows_the_quorum_live_and_says_what_is_wrong() -> TestResult {
+fn status_page_shows_the_live_quorum_and_its_problems() -> TestResult {
     let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let leader = voters.leader()?.leader_id;
     let follower = leader % 3 + 1;

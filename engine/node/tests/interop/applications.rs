@@ -43,11 +43,11 @@ fn outlive_ten_leaders(toolchain: Toolchain, program: &str) -> TestResult {
 }
 
 #[test]
-fn java_loop_with_commit_sync_outlives_ten_leaders() -> TestResult {
+fn java_commit_sync_loop_survives_ten_leader_changes() -> TestResult {
     outlive_ten_leaders(Toolchain::Java, "Client.java")
 }
 
 #[test]
-fn quix_streams_outlives_ten_leaders() -> TestResult {
+fn quix_streams_survives_ten_leader_changes() -> TestResult {
     outlive_ten_leaders(Toolchain::Quix, "application.py")
 }

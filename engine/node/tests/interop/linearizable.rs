@@ -317,7 +317,7 @@ async fn history_is_linearizable_under_faults_voter_changes_and_compaction() -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn history_with_ignored_conditions_is_illegal() -> TestResult {
+async fn history_is_not_linearizable_if_conditions_are_ignored() -> TestResult {
     let voter = voter().start()?;
     let (history, clients) = History::begin(&voter, false).await?;
     history.wait_for_writes();

@@ -245,12 +245,12 @@ const KAFKAJS: Client = Client {
 };
 
 #[test]
-fn kcat_idempotent() -> TestResult {
+fn kcat_idempotent_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&KCAT)
 }
 
 #[test]
-fn confluent_kafka_with_its_defaults() -> TestResult {
+fn confluent_kafka_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&Client {
         toolchain: Toolchain::Python,
         program: "client_confluent.py",
@@ -261,17 +261,17 @@ fn confluent_kafka_with_its_defaults() -> TestResult {
 }
 
 #[test]
-fn confluent_kafka_idempotent() -> TestResult {
+fn confluent_kafka_idempotent_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&CONFLUENT)
 }
 
 #[test]
-fn kafka_python_with_its_defaults() -> TestResult {
+fn kafka_python_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&KAFKA_PYTHON)
 }
 
 #[test]
-fn aiokafka_with_its_defaults() -> TestResult {
+fn aiokafka_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&Client {
         toolchain: Toolchain::Python,
         program: "client_aiokafka.py",
@@ -282,22 +282,22 @@ fn aiokafka_with_its_defaults() -> TestResult {
 }
 
 #[test]
-fn aiokafka_idempotent() -> TestResult {
+fn aiokafka_idempotent_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&AIOKAFKA)
 }
 
 #[test]
-fn java_with_its_defaults() -> TestResult {
+fn java_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&JAVA)
 }
 
 #[test]
-fn franz_go_with_its_defaults() -> TestResult {
+fn franz_go_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&FRANZ_GO)
 }
 
 #[test]
-fn kafkajs_with_its_defaults() -> TestResult {
+fn kafkajs_with_its_defaults_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&Client {
         toolchain: Toolchain::Node,
         program: "client.js",
@@ -308,87 +308,87 @@ fn kafkajs_with_its_defaults() -> TestResult {
 }
 
 #[test]
-fn kafkajs_idempotent() -> TestResult {
+fn kafkajs_idempotent_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&KAFKAJS)
 }
 
 #[test]
-fn kafka_go_with_retries() -> TestResult {
+fn kafka_go_with_retries_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&KAFKA_GO)
 }
 
 #[test]
-fn sarama_with_retries() -> TestResult {
+fn sarama_with_retries_survives_a_leader_kill() -> TestResult {
     pass_a_leader_kill(&SARAMA)
 }
 
 #[test]
-fn kcat_with_a_login() -> TestResult {
+fn kcat_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&KCAT, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn kafka_go_with_a_login() -> TestResult {
+fn kafka_go_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&KAFKA_GO, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn sarama_with_a_login() -> TestResult {
+fn sarama_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&SARAMA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn confluent_with_a_login() -> TestResult {
+fn confluent_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&CONFLUENT, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn kafka_python_with_a_login() -> TestResult {
+fn kafka_python_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&KAFKA_PYTHON, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn aiokafka_with_a_login() -> TestResult {
+fn aiokafka_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&AIOKAFKA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn java_with_a_login() -> TestResult {
+fn java_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&JAVA, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn franz_go_with_a_login() -> TestResult {
+fn franz_go_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&FRANZ_GO, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn kafkajs_with_a_login() -> TestResult {
+fn kafkajs_with_a_login_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&KAFKAJS, AuthMethod::Login("SCRAM-SHA-256"))
 }
 
 #[test]
-fn confluent_with_a_certificate() -> TestResult {
+fn confluent_with_a_certificate_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&CONFLUENT, AuthMethod::Certificate)
 }
 
 #[test]
-fn java_with_a_certificate() -> TestResult {
+fn java_with_a_certificate_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&JAVA, AuthMethod::Certificate)
 }
 
 #[test]
-fn franz_go_with_a_certificate() -> TestResult {
+fn franz_go_with_a_certificate_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&FRANZ_GO, AuthMethod::Certificate)
 }
 
 #[test]
-fn kafkajs_with_a_certificate() -> TestResult {
+fn kafkajs_with_a_certificate_survives_a_leader_kill() -> TestResult {
     pass_it_secured(&KAFKAJS, AuthMethod::Certificate)
 }
 
 #[test]
-fn the_table_names_the_versions_that_are_tested() {
+fn documented_client_versions_match_the_tested_ones() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/clients.md");
     let page = std::fs::read_to_string(page).expect("docs/clients.md");
     for (client, version) in toolchain::pinned_versions() {

@@ -218,7 +218,7 @@ fn show_end(log: &str) {
 }
 
 #[test]
-fn output_of_a_program_that_has_already_exited_is_found() {
+fn harness_reads_the_output_of_a_program_that_has_already_exited() {
     let mut program = Program::start(Command::new("echo"), &["last line"]);
     wait_for("the exit", || (!program.is_running()).then_some(()));
     assert_eq!(program.wait_for_line("last "), "line");

@@ -210,12 +210,12 @@ async fn check_cache(following: Command, lagging: Command, relisted: &str) -> Te
 }
 
 #[test]
-fn rust_default_replaces_no_value() -> TestResult {
+fn rust_put_if_absent_recipe_overwrites_no_value() -> TestResult {
     check_configuration(rust(configuration::main))
 }
 
 #[test]
-fn python_default_replaces_no_value() -> TestResult {
+fn python_put_if_absent_recipe_overwrites_no_value() -> TestResult {
     check_configuration(python("configuration.py"))
 }
 
@@ -296,7 +296,7 @@ fn take_leader(copies: &mut Vec<Program>, token: &mut i64) -> Program {
 }
 
 #[test]
-fn three_copies_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage() -> TestResult {
+fn three_controllers_regain_one_leader_after_a_kill_a_pause_ctrl_c_and_an_outage() -> TestResult {
     let program = rust(election::main);
     let mut voters = voters(3).start()?;
     let mut copies = Vec::from([(); 3].map(|()| start(program(), &voters)));
@@ -375,7 +375,7 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
 
 /// Compares each code block with the last file that the page links to before the block.
 #[test]
-fn each_excerpt_on_the_page_is_part_of_its_program() -> TestResult {
+fn each_documented_excerpt_matches_its_recipe_source() -> TestResult {
     let page = fs::read_to_string(format!("{DOCS}/recipes.md"))?;
     let parts: Vec<&str> = page.split("```").collect();
     assert!(parts.len() > 1, "the page has no code");

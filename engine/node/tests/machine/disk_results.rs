@@ -204,7 +204,7 @@ fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Eng
     result.expect("a flush");
 }
 
-fn short_and_interrupted_writes_are_made_again_before_the_flush(engine: Engine) {
+fn short_and_interrupted_writes_are_retried_before_the_flush(engine: Engine) {
     for which in [OPS.data, OPS.mark] {
         for fault in [
             || Ok(0),
@@ -237,7 +237,7 @@ fn a_write_that_never_gets_through_fails_its_group(engine: Engine) {
     assert!(!completed.contains(&OPS.flush));
 }
 
-fn any_other_failure_of_a_write_is_final_and_nothing_is_flushed(engine: Engine) {
+fn non_retriable_write_error_is_fatal_and_nothing_is_flushed(engine: Engine) {
     for error in [
         libc::EIO,
         libc::ENOSPC,
@@ -260,7 +260,7 @@ fn any_other_failure_of_a_write_is_final_and_nothing_is_flushed(engine: Engine) 
     }
 }
 
-fn a_flush_that_does_not_succeed_is_final_whatever_it_says(engine: Engine) {
+fn failed_flush_is_fatal_for_every_errno(engine: Engine) {
     // EINTR is fatal too. The effect of an interrupted flush is unknown, and a retry may succeed
     // without writing anything.
     for error in [
@@ -281,7 +281,7 @@ fn a_flush_that_does_not_succeed_is_final_whatever_it_says(engine: Engine) {
     }
 }
 
-fn the_next_group_is_written_meanwhile_and_has_a_flush_of_its_own(engine: Engine) {
+fn group_written_during_a_flush_gets_its_own_flush(engine: Engine) {
     let (mut fixture, flushed) = two_groups(engine);
     for done in fixture.ends(2) {
         assert!(fixture.deliver(done).is_none());
@@ -296,7 +296,7 @@ fn the_next_group_is_written_meanwhile_and_has_a_flush_of_its_own(engine: Engine
     second.expect("a flush");
 }
 
-fn once_a_group_has_failed_nothing_is_heard_of_the_other(engine: Engine) {
+fn overlapping_group_is_not_reported_after_a_group_fails(engine: Engine) {
     let (mut fixture, mut flushed) = two_groups(engine);
     set(&mut flushed, errno(libc::EIO));
     let first = fixture.deliver(flushed);
@@ -332,7 +332,7 @@ fn every_method_makes_a_group_durable_by_its_own_operations(engine: Engine) {
     }
 }
 
-fn a_broken_chain_is_written_again_whole_before_it_counts(engine: Engine) {
+fn broken_linked_write_is_redone_before_it_counts_as_durable(engine: Engine) {
     // After a short first write, the kernel cancels the rest of the chain.
     let method = FlushMethod::Thread;
     for first in [|| Ok(512), || errno(libc::EINTR), || errno(libc::EAGAIN)] {
@@ -359,7 +359,7 @@ fn a_broken_chain_is_written_again_whole_before_it_counts(engine: Engine) {
     }
 }
 
-fn a_failure_anywhere_is_final_by_every_method(engine: Engine) {
+fn any_io_failure_is_fatal_with_every_flush_method(engine: Engine) {
     for method in FlushMethod::ALL {
         for which in operations(method) {
             let mut fixture = Fixture::with_method(engine, method);
@@ -393,15 +393,15 @@ fn an_operation_that_is_cancelled_for_no_reason_is_a_failure(engine: Engine) {
 pub fn all() -> Vec<crate::harness::Trial> {
     on_both_engines![
         the_flush_is_submitted_when_both_writes_have_ended_and_not_before,
-        short_and_interrupted_writes_are_made_again_before_the_flush,
+        short_and_interrupted_writes_are_retried_before_the_flush,
         a_write_that_never_gets_through_fails_its_group,
-        any_other_failure_of_a_write_is_final_and_nothing_is_flushed,
-        a_flush_that_does_not_succeed_is_final_whatever_it_says,
-        the_next_group_is_written_meanwhile_and_has_a_flush_of_its_own,
-        once_a_group_has_failed_nothing_is_heard_of_the_other,
+        non_retriable_write_error_is_fatal_and_nothing_is_flushed,
+        failed_flush_is_fatal_for_every_errno,
+        group_written_during_a_flush_gets_its_own_flush,
+        overlapping_group_is_not_reported_after_a_group_fails,
         every_method_makes_a_group_durable_by_its_own_operations,
-        a_broken_chain_is_written_again_whole_before_it_counts,
-        a_failure_anywhere_is_final_by_every_method,
+        broken_linked_write_is_redone_before_it_counts_as_durable,
+        any_io_failure_is_fatal_with_every_flush_method,
         an_operation_that_is_cancelled_for_no_reason_is_a_failure,
     ]
 }

@@ -33,12 +33,12 @@ pub fn all() -> Vec<Trial> {
         };
     }
     with![
-        DURABLE: a_directory_on_a_durable_file_system_is_taken_and_left_as_it_was,
+        DURABLE: directory_on_a_durable_file_system_is_accepted_unchanged,
         DURABLE: a_durable_file_system_has_no_warning_and_no_risk,
         TMPFS: a_directory_in_memory_is_refused_by_name,
         TMPFS: server_refuses_a_data_directory_in_memory,
-        TMPFS: start_refuses_memory_until_the_key_allows_it,
-        TMPFS: server_takes_memory_with_the_key,
+        TMPFS: start_refuses_tmpfs_without_the_override,
+        TMPFS: server_accepts_tmpfs_with_the_override,
         DISK_AND_TMPFS: a_log_in_memory_is_refused_wherever_its_data_directory_is,
     ]
 }
@@ -54,7 +54,7 @@ fn find_tmpfs() -> Result<TempDir, String> {
     dir.ok_or_else(|| "needs a writable tmpfs, such as /dev/shm".to_owned())
 }
 
-fn a_directory_on_a_durable_file_system_is_taken_and_left_as_it_was() -> TestResult {
+fn directory_on_a_durable_file_system_is_accepted_unchanged() -> TestResult {
     let dir = scratch_dir();
     let checked = check_data_dir(dir.path())?;
     assert!(checked.alignment.is_power_of_two() && checked.alignment <= 4096);
@@ -117,7 +117,7 @@ fn server_refuses_a_data_directory_in_memory() -> TestResult {
     Ok(())
 }
 
-fn server_takes_memory_with_the_key() -> TestResult {
+fn server_accepts_tmpfs_with_the_override() -> TestResult {
     let memory = find_tmpfs()?;
     let voter = fixed_voter().data_dir(1, memory.path()).setting(KEY);
     let voter = voter
@@ -134,7 +134,7 @@ fn server_takes_memory_with_the_key() -> TestResult {
     Ok(())
 }
 
-fn start_refuses_memory_until_the_key_allows_it() -> TestResult {
+fn start_refuses_tmpfs_without_the_override() -> TestResult {
     let mut nodes = Started::in_dir(1, find_tmpfs()?)?;
     nodes.takes_any_file_system = false;
     assert_refused(&nodes.expect_refused_start(1, &[]), &["tmpfs", KEY]);

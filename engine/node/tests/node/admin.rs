@@ -96,7 +96,7 @@ fn sample(samples: &Samples, name: &str) -> f64 {
 
 /// Conformance 137.
 #[test]
-fn metrics_say_what_the_quorum_says_of_itself() -> TestResult {
+fn metrics_agree_with_describe_quorum() -> TestResult {
     let voters = voters(3).start()?;
     let mut client = RawClient::connect(&voters.address(voters.leader()?.leader_id))?;
     for _ in 0..50 {
@@ -241,7 +241,7 @@ fn a_busy_admin_port_is_refused() -> TestResult {
 }
 
 #[test]
-fn port_zero_is_named_in_the_log_and_none_is_nowhere() -> TestResult {
+fn admin_port_zero_logs_the_chosen_port_and_none_disables_the_listener() -> TestResult {
     let named = |address: &str| -> TestResult<Option<String>> {
         let setting = format!("admin.listener={address}");
         let mut voter = voter().setting(setting).start()?;
@@ -261,7 +261,7 @@ fn port_zero_is_named_in_the_log_and_none_is_nowhere() -> TestResult {
 }
 
 #[test]
-fn strangers_on_the_admin_port_harm_nobody() -> TestResult {
+fn invalid_traffic_on_the_admin_port_does_not_disturb_the_node() -> TestResult {
     let mut voter = voter().start()?;
     let admin = voter.admin_address(1);
     let pid = voter.process(1).expect("it runs");

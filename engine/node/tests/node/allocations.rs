@@ -229,7 +229,7 @@ fn produce(count: usize) -> Vec<u8> {
 }
 
 #[test]
-fn a_commit_allocates_nothing_between_its_request_and_its_answer() {
+fn a_commit_allocates_nothing_between_its_request_and_its_response() {
     for of in [1, 16] {
         let mut node = Node::new();
         let frames = produce(of);
@@ -253,7 +253,7 @@ fn a_commit_allocates_nothing_between_its_request_and_its_answer() {
 
 /// Covers the first check after an ACL change too, which must find the user's rules among many.
 #[test]
-fn a_check_of_rights_asks_for_no_memory() {
+fn permission_check_does_not_allocate() {
     let dir = tempfile::tempdir().unwrap();
     let others = (0..1_000).map(|number| format!("allow READ topic * User:{number}\n"));
     let own = "allow WRITE topic * User:ANONYMOUS\nallow CLUSTER_ACTION cluster ::2 User:*\n";

@@ -14,7 +14,7 @@ use tokio::runtime::Builder;
 use tokio::task::yield_now;
 
 #[test]
-fn documented_program_appends_and_reads_on_every_loop() -> TestResult {
+fn documented_example_appends_and_reads_on_every_runtime() -> TestResult {
     let voter = voter().start()?;
     let port = voter.port(1);
     let program = || async move { example::append_and_read(&format!("127.0.0.1:{port}")).await };

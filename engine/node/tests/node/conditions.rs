@@ -75,7 +75,7 @@ async fn batch_is_stored_only_if_all_conditions_on_keys_hold() -> TestResult {
 }
 
 #[tokio::test]
-async fn end_ignores_control_records_and_parts_need_one_batch() -> TestResult {
+async fn end_condition_ignores_control_records_and_part_conditions_need_one_batch() -> TestResult {
     let mut voter = voter().start()?;
     set_policy(&voter, &["conditions=end"]).expect_success();
     let client = client_of(&voter).await?;
@@ -254,7 +254,7 @@ fn conditions_on_keys_and_retention_exclude_each_other_in_both_orders() -> TestR
 }
 
 #[tokio::test]
-async fn failed_conditions_fill_no_quota_and_a_full_log_releases_a_lock() -> TestResult {
+async fn failed_conditions_use_no_quota_and_a_full_log_still_allows_lock_release() -> TestResult {
     let voter = voter().setting("log.max.bytes=100000").start()?;
     let client = client_of(&voter).await?;
     let token = client.write(&[put_if("lock", Condition::Absent)]).await?;

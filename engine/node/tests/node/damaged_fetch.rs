@@ -120,7 +120,7 @@ fn deliver_batches(batches: &[Vec<u8>]) -> (usize, usize) {
 }
 
 #[test]
-fn sound_batches_are_appended_and_nobody_is_blamed() {
+fn intact_batches_are_appended_without_a_corruption_report() {
     assert_eq!(deliver_batches(&[batch(0), batch(1), batch(2)]), (3, 0));
     // A truncated last batch is normal in a Fetch response, and is ignored.
     assert_eq!(

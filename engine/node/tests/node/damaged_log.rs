@@ -21,7 +21,7 @@ fn append(client: &mut RawClient, value: &[u8]) {
 }
 
 #[test]
-fn a_batch_that_rots_is_refused_to_consumers_and_everything_else_is_served() -> TestResult {
+fn corrupt_batch_is_refused_to_consumers_and_other_batches_are_served() -> TestResult {
     let mut voter = voter().start()?;
     let mut client = RawClient::connect(&voter.address(1))?;
     for number in 0..100_u8 {

@@ -27,7 +27,7 @@ fn a_follower_counts_the_traffic_of_its_raft_channel() -> TestResult {
 }
 
 #[test]
-fn a_group_of_one_batch_is_in_the_bucket_of_one() -> TestResult {
+fn write_group_of_one_batch_is_counted_in_histogram_bucket_one() -> TestResult {
     let voter = voter().start()?;
     let read = || scrape(&voter.admin_address(1))["quorate_log_group_batches_bucket{le=\"1\"}"];
     let before = read();

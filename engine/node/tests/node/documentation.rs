@@ -22,7 +22,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn every_metric_that_a_page_names_is_there() -> TestResult {
+fn every_documented_metric_exists() -> TestResult {
     let voter = voter().start()?;
     voter.append("one\n")?;
     let answer = get(&voter.admin_address(1), "/metrics")?;
@@ -55,7 +55,7 @@ fn anchor(heading: &str) -> String {
 }
 
 #[test]
-fn every_file_and_heading_that_a_page_links_to_is_there() {
+fn every_link_target_in_the_docs_exists() {
     for page in pages() {
         let links = page
             .text
@@ -81,7 +81,7 @@ fn every_file_and_heading_that_a_page_links_to_is_there() {
 }
 
 #[test]
-fn every_section_that_an_alert_refers_to_is_there() {
+fn every_section_that_an_alert_refers_to_exists() {
     let rules = Page::read("packaging/monitoring/alerts.yml").text;
     let links = rules
         .split_whitespace()
@@ -98,7 +98,7 @@ fn every_section_that_an_alert_refers_to_is_there() {
 }
 
 #[test]
-fn every_file_that_a_page_names_is_there() {
+fn every_file_named_in_the_docs_exists() {
     let sources = ["engine/", "storage/", "net/", "client/", "bench/", "docs/"];
     let is_path = |code: &&str| {
         sources.iter().any(|source| code.starts_with(source)) && !code.contains(['*', ' ', '<'])
@@ -130,7 +130,7 @@ fn sources() -> String {
 }
 
 #[test]
-fn every_test_that_the_page_of_cases_names_is_there() {
+fn every_test_named_in_cases_md_exists() {
     let page = Page::read("engine/node/tests/cases.md").text;
     let sources = sources();
     let is_test = |code: &&str| {
@@ -194,7 +194,7 @@ fn every_guarantee_names_a_test() {
 }
 
 #[test]
-fn every_command_and_flag_that_a_page_shows_is_known() {
+fn every_documented_command_and_flag_exists() {
     let mut help_of = BTreeMap::new();
     for page in pages() {
         let is_ours = |line: &String| !line.contains("cargo ");
@@ -227,7 +227,7 @@ fn every_command_and_flag_that_a_page_shows_is_known() {
 }
 
 #[test]
-fn every_package_and_test_that_a_cargo_command_names_is_there() {
+fn every_package_and_test_in_a_documented_cargo_command_exists() {
     let mut cargo = Command::new(std::env::var_os("CARGO").expect("it runs this test"));
     cargo.args([
         "metadata",
@@ -299,7 +299,7 @@ fn number(key: &Key, unit: u64) -> u64 {
 const MIB: u64 = 1 << 20;
 
 #[test]
-fn limits_and_defaults_on_the_pages_are_those_of_the_program() {
+fn documented_limits_and_defaults_match_the_code() {
     let fetch_timeout_ms = number(&keys::FETCH_TIMEOUT, 1);
     let claims = [
         (

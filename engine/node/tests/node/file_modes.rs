@@ -8,7 +8,7 @@ use std::path::PathBuf;
 const WARNING: &str = "each user of this machine can read the records";
 
 #[test]
-fn new_files_give_others_no_access_and_a_start_warns_of_old_ones() -> TestResult {
+fn new_files_are_not_world_accessible_and_startup_warns_of_old_ones_that_are() -> TestResult {
     let mut voter = voter().start()?;
     let (dir, log) = (voter.data_dir(1), voter.log_dir(1));
     voter.append("the secret\n")?;

@@ -20,7 +20,7 @@ fn format(config: &Path, more: &[&str]) -> CommandResult {
 }
 
 #[test]
-fn format_tries_the_methods_once_for_a_device_and_stores_the_table() -> TestResult {
+fn format_probes_flush_methods_once_per_device_and_stores_the_results() -> TestResult {
     let voter = fixed_voter().configure()?;
     let (config, data_dir) = (voter.config(1), voter.data_dir(1));
     let said = format(config, &[]).expect_success();
@@ -76,7 +76,7 @@ fn log_of_run(voter: &mut Voters) -> TestResult<String> {
 }
 
 #[test]
-fn a_node_flushes_as_it_is_told() -> TestResult {
+fn node_uses_the_configured_flush_method() -> TestResult {
     for method in FlushMethod::ALL.map(FlushMethod::name) {
         for placement in ["fused", "split"] {
             let voter = fixed_voter().setting(format!("quorate.cores={placement}"));

@@ -39,7 +39,7 @@ fn an_unknown_command_fails_and_suggests_the_intended_one() {
 }
 
 #[test]
-fn a_flag_of_etcdctl_gets_its_replacement() {
+fn etcdctl_flag_gets_a_hint_with_its_replacement() {
     let finished = quorate(&["get", "color", "--endpoints=a:1"], "", WAIT_LIMIT);
     assert_refused(&finished, &["--bootstrap-server"]);
 }

@@ -52,7 +52,7 @@ fn wiped_voters_do_not_start_and_elect_nobody() -> TestResult {
 }
 
 #[test]
-fn a_data_directory_that_is_not_there_is_not_made() -> TestResult {
+fn missing_data_directory_is_not_created() -> TestResult {
     let voter = fixed_voter().configure()?;
     let dir = voter.data_dir(1);
     let words = ["is not formatted", &dir.to_string_lossy()];
@@ -256,7 +256,7 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
 /// Without `controller.quorum.voters`, a node is an observer. A voter must not become one by
 /// accident, because the quorum would lose its vote and the node would then accept any voter list.
 #[test]
-fn a_used_voter_without_configured_voters_is_refused_and_keeps_its_stored_voters() -> TestResult {
+fn existing_voter_without_a_configured_voter_list_is_refused_and_keeps_its_voters() -> TestResult {
     let mut voter = killed_voter(1)?;
     let text = fs::read_to_string(voter.config(1))?;
     let bootstrap = "controller.quorum.bootstrap.servers=127.0.0.1:1";
@@ -295,7 +295,7 @@ fn node_starts_whatever_its_lock_file_contains() -> TestResult {
 
 /// A reformatted voter fetches the whole log again, provided that a majority has survived.
 #[test]
-fn a_voter_formatted_anew_catches_up_with_a_majority_that_remembers() -> TestResult {
+fn reformatted_voter_catches_up_from_an_intact_majority() -> TestResult {
     // The leader accepts the new directory once the old one has been silent for a fetch timeout.
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     voters.append("kept\n")?;

@@ -64,7 +64,7 @@ fn fetch(port: u16, min_bytes: i32, max_bytes: i32, max_wait_ms: i32) -> usize {
 }
 
 #[test]
-fn fetch_waits_for_its_least_bytes_and_returns_up_to_its_most() -> TestResult {
+fn fetch_honours_min_bytes_and_max_bytes() -> TestResult {
     let mut node = voter().start()?;
     let (port, large) = (node.port(1), batch(&[0; 100_000]));
     produce(port, large.clone());
@@ -186,7 +186,7 @@ fn refused_batches_get_kafkas_errors_and_the_connection_stays() -> TestResult {
 }
 
 #[test]
-fn node_describes_its_keys_without_secrets_and_refuses_new_topics() -> TestResult {
+fn node_describes_its_configs_without_secrets_and_refuses_new_topics() -> TestResult {
     let node = voter()
         .setting("ssl.key.password=hunter2")
         .setting("commit.slow.ms=77")

@@ -64,7 +64,7 @@ green[0]
 "#;
 
 #[test]
-fn commands_keep_bytes_and_have_their_own_exit_codes() -> TestResult {
+fn key_commands_preserve_raw_bytes_and_use_distinct_exit_codes() -> TestResult {
     let dir = scratch_dir();
     let dev = Dev::start(dir.path(), 1, |_| {})?;
     let mut script = Command::new("bash");

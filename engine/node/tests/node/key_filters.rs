@@ -174,7 +174,7 @@ async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn list_beside_a_writer_has_the_keys_of_one_moment() -> TestResult {
+async fn list_during_writes_returns_a_consistent_snapshot() -> TestResult {
     let voter = voter().setting(SMALL).start()?;
     let client = client_of(&voter).await?;
     // A list needs many requests to scan these records, and the pair changes in the meantime.

@@ -87,7 +87,7 @@ fn dropped_lines(samples: &Samples) -> f64 {
 }
 
 #[test]
-fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> TestResult {
+fn unread_log_output_blocks_nothing_and_dropped_lines_are_reported_later() -> TestResult {
     let voter = voter().configure()?;
     let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     let calm = piped.commit(200);
@@ -124,7 +124,7 @@ fn a_log_that_nobody_reads_stops_nobody_and_says_later_what_is_missing() -> Test
 }
 
 #[test]
-fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
+fn node_exits_even_if_its_log_output_is_not_read() -> TestResult {
     let voter = voter().configure()?;
     let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     piped.cause_lines(LINES);
@@ -134,7 +134,7 @@ fn a_node_ends_although_nobody_reads_its_log() -> TestResult {
 }
 
 #[test]
-fn a_node_goes_on_when_the_reader_of_its_log_is_gone() -> TestResult {
+fn node_keeps_running_when_its_log_pipe_closes() -> TestResult {
     let voter = voter().configure()?;
     let (mut piped, log) = PipedNode::start(&voter, &["--log-level", "debug"]);
     drop(log);
@@ -167,7 +167,7 @@ fn in_json_every_line_is_an_object_with_level_and_reason() -> TestResult {
 }
 
 #[test]
-fn a_slow_commit_is_told_with_its_stage() -> TestResult {
+fn slow_commit_is_logged_with_its_stage() -> TestResult {
     // Committing 4 MB takes longer than 1 ms on any real disk.
     let voter = voter().setting("commit.slow.ms=1").configure()?;
     let (mut piped, log) = PipedNode::start(&voter, &[]);
@@ -188,7 +188,7 @@ fn a_slow_commit_is_told_with_its_stage() -> TestResult {
 }
 
 #[test]
-fn an_error_at_the_end_is_the_last_line() -> TestResult {
+fn fatal_error_is_the_last_log_line() -> TestResult {
     let voter = fixed_voter().configure()?;
     let finished = server(voter.config(1));
     assert_eq!(finished.status.code(), Some(1));
@@ -198,7 +198,7 @@ fn an_error_at_the_end_is_the_last_line() -> TestResult {
 }
 
 #[test]
-fn strangers_cannot_fill_the_log() -> TestResult {
+fn invalid_connections_cannot_flood_the_log_output() -> TestResult {
     let voter = voter().configure()?;
     let begun = Instant::now();
     let (mut piped, mut log) = PipedNode::start(&voter, &[]);

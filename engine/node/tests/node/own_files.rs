@@ -28,7 +28,7 @@ const KAFKA_KEYS: [&str; 15] = [
 ];
 
 #[test]
-fn the_file_of_a_kafka_controller_works_after_one_message() -> TestResult {
+fn kafka_controller_config_works_after_fixing_what_one_error_lists() -> TestResult {
     let mut voter = fixed_voter().configure()?;
     let (peer, client) = (voter.peer_address(1), voter.address(1));
     let own = format!(
@@ -90,7 +90,7 @@ fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestRes
 }
 
 #[test]
-fn a_cluster_id_may_begin_with_a_dash_but_is_no_option() -> TestResult {
+fn cluster_id_may_begin_with_a_dash_but_must_not_be_a_flag() -> TestResult {
     for id in ["-sf8pubbSH2hrykbyaOraA", "--f8pubbSH2hrykbyaOraA"] {
         let voter = fixed_voter().configure()?;
         for option in ["--ignore-formatted", "-g"] {
@@ -106,7 +106,7 @@ fn a_cluster_id_may_begin_with_a_dash_but_is_no_option() -> TestResult {
 }
 
 #[test]
-fn append_keeps_the_bytes_of_windows_and_names_the_first_line_with_them() -> TestResult {
+fn append_preserves_bom_and_crlf_and_reports_the_first_such_line() -> TestResult {
     let voter = voter().start()?;
     for (input, warning) in [
         ("a\nb\r\nc\r\n", "line 2 of the input has a carriage return"),

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 #[test]
-fn a_second_node_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
+fn a_second_node_on_a_directory_is_refused_and_the_first_continues() -> TestResult {
     let mut first = fixed_voter().start()?;
     let data_dir = first.data_dir(1);
     let second = fixed_voter().data_dir(1, &data_dir).configure()?;
@@ -47,7 +47,7 @@ fn a_busy_port_is_refused() -> TestResult {
 }
 
 #[test]
-fn a_busy_port_is_told_by_dev() -> TestResult {
+fn dev_reports_a_busy_port() -> TestResult {
     let cluster = cluster()?;
     let port = cluster.base_port() + 2;
     let _taken = TcpListener::bind(("127.0.0.1", port))?;
@@ -66,7 +66,7 @@ fn a_busy_port_is_told_by_dev() -> TestResult {
 }
 
 #[test]
-fn second_dev_on_a_directory_is_refused_and_the_first_goes_on() -> TestResult {
+fn second_dev_on_a_directory_is_refused_and_the_first_continues() -> TestResult {
     let dir = scratch_dir();
     let first = Dev::start(dir.path(), 1, |_| ())?;
     let data = dir.path().join("data");

@@ -48,7 +48,7 @@ fn assert_no_leader(nodes: &Started, ids: &[u16]) {
 const HAS_WON: &str = "a majority voted for this replica";
 
 #[test]
-fn a_quorum_begins_only_with_all_voters_and_survives_restarts() -> TestResult {
+fn quorum_bootstraps_only_with_all_voters_and_survives_restarts() -> TestResult {
     let mut nodes = Started::new(3)?;
     nodes.start(3);
     nodes.start(1);
@@ -88,7 +88,7 @@ fn a_quorum_begins_only_with_all_voters_and_survives_restarts() -> TestResult {
 }
 
 #[test]
-fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
+fn one_wiped_voter_observes_until_it_is_reassigned() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.kill(3);
     nodes.empty(1);
@@ -105,7 +105,7 @@ fn one_emptied_voter_observes_until_it_is_reassigned() -> TestResult {
 }
 
 #[test]
-fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestResult {
+fn a_wiped_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.pause(3);
     nodes.kill(2);
@@ -134,7 +134,7 @@ fn an_emptied_majority_begins_no_second_quorum_and_the_survivor_recovers() -> Te
 }
 
 #[test]
-fn later_nodes_join_with_either_flag_and_an_old_list_gets_a_warning() -> TestResult {
+fn later_nodes_join_with_voters_or_join_flag_and_a_stale_list_gets_a_warning() -> TestResult {
     let mut nodes = bootstrapped()?;
     let (first, peer) = (nodes.voters.clone(), nodes.peer(4));
     nodes.start_with(4, &["--join", &first, "--listen-peers", &peer]);
@@ -166,7 +166,7 @@ fn voters_whose_addresses_all_change_find_each_other_by_the_new_list() -> TestRe
 }
 
 #[test]
-fn lists_that_differ_begin_no_quorum_until_they_are_corrected() -> TestResult {
+fn differing_voter_lists_block_bootstrap_until_corrected() -> TestResult {
     let mut nodes = Started::new(3)?;
     let other_address = nodes.voters.replacen("1@127.0.0.1", "1@localhost", 1);
     for (wrong, words) in [
@@ -189,7 +189,7 @@ fn lists_that_differ_begin_no_quorum_until_they_are_corrected() -> TestResult {
 }
 
 #[test]
-fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
+fn invalid_arguments_give_a_one_line_error_and_change_nothing() -> TestResult {
     let mut nodes = Started::new(1)?;
     let twice = format!("{},1@{}", nodes.voters, nodes.peer(2));
     let (peer, file) = (nodes.peer(1), nodes.dir(9));
@@ -246,7 +246,7 @@ fn wrong_input_gets_one_line_and_changes_nothing() -> TestResult {
 }
 
 #[test]
-fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
+fn node_stops_if_its_directory_belongs_to_another_quorum() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.kill(3);
     let (other, alone) = (nodes.dir(8).display().to_string(), nodes.list(&[3]));
@@ -264,7 +264,7 @@ fn the_directory_of_another_quorum_stops_its_node() -> TestResult {
 }
 
 #[test]
-fn a_voter_goes_by_its_log_when_its_list_leads_to_another_quorum() -> TestResult {
+fn voter_trusts_its_log_when_its_voter_list_points_to_another_quorum() -> TestResult {
     let mut nodes = bootstrapped()?;
     let stray = nodes.list(&[8]);
     nodes.start_new(8, &["--voters", &stray]);
@@ -280,7 +280,7 @@ fn a_voter_goes_by_its_log_when_its_list_leads_to_another_quorum() -> TestResult
 }
 
 #[test]
-fn a_name_that_leads_to_another_node_gets_no_request() -> TestResult {
+fn host_name_that_resolves_to_another_node_gets_no_request() -> TestResult {
     let mut nodes = Started::new(3)?;
     let name = nodes.peer(1).replace("127.0.0.1", "localhost");
     let list = nodes.voters.replace(&nodes.peer(2), &name);
@@ -290,7 +290,7 @@ fn a_name_that_leads_to_another_node_gets_no_request() -> TestResult {
 }
 
 #[test]
-fn set_comes_before_a_variable_and_that_before_the_file() -> TestResult {
+fn set_flag_overrides_environment_which_overrides_the_file() -> TestResult {
     let mut nodes = Started::new(1)?;
     let file = nodes.dir(9);
     fs::write(&file, "quorum.topic.name=of-file\n")?;
@@ -313,7 +313,7 @@ fn set_comes_before_a_variable_and_that_before_the_file() -> TestResult {
 
 /// Switches a quorum from `quorate format` and `quorate server` to `quorate start`.
 #[test]
-fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult {
+fn static_voters_stay_static_and_a_wiped_majority_waits() -> TestResult {
     let mut old = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     old.append("hello\n")?;
     (1..=3).try_for_each(|id| old.wait_until_caught_up(id))?;
@@ -351,7 +351,7 @@ fn fixed_voters_stay_fixed_and_an_emptied_majority_of_them_waits() -> TestResult
 
 /// Restores a machine image that was taken while its node was waiting for bootstrap.
 #[test]
-fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
+fn directory_copied_before_bootstrap_does_not_vote() -> TestResult {
     let mut nodes = Started::new(3)?;
     nodes.start(2);
     nodes.wait_for_log(2, "waiting for");
@@ -377,7 +377,7 @@ fn a_copy_from_before_the_founding_does_not_vote() -> TestResult {
 }
 
 #[test]
-fn a_node_with_another_name_does_not_join_and_a_member_gets_a_warning() -> TestResult {
+fn different_quorum_name_blocks_a_new_node_and_only_warns_a_member() -> TestResult {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &["--set", "quorum.name=production"]);
     nodes.wait_for_bootstrap(1);

@@ -47,7 +47,7 @@ fn unknown_topics_are_logged_once_escaped_and_at_a_limited_rate() -> TestResult 
 }
 
 #[test]
-fn start_serves_its_topic_and_names_it_if_a_restart_has_another() -> TestResult {
+fn start_serves_its_topic_and_reports_a_different_topic_at_restart() -> TestResult {
     let mut nodes = Started::new(1)?;
     nodes.start_with(1, &["--topic", "purchases"]);
     nodes.until_done(&["put", "color", "blue", "--topic", "purchases"]);

@@ -5,7 +5,7 @@ use quorate_client::{Client, ClientOptions, ListenerKind};
 use std::fs;
 
 #[test]
-fn the_log_the_probe_and_the_client_name_the_awaited_voter() -> TestResult {
+fn log_output_probe_and_client_all_name_the_awaited_voter() -> TestResult {
     let mut nodes = Started::new(2)?;
     nodes.start(1);
     let cause = format!("waiting for {}: ", nodes.list(&[2]));

@@ -186,7 +186,7 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
 ];
 
 #[test]
-fn every_shell_block_is_run_or_has_a_reason_why_not() {
+fn every_documented_shell_block_is_run_or_has_a_reason_to_be_skipped() {
     let mut found = BTreeSet::new();
     // The benchmarks in the performance reports take minutes.
     let is_report = |page: &Page| page.name.starts_with("perf-reports/");
@@ -507,7 +507,7 @@ fn save_backup(workstation: &mut Machine, voters: &[Machine]) {
 const GET: &str = "quorate get color --bootstrap-server one.example:9092";
 
 #[test]
-fn the_task_pages_maintain_restore_and_recover_a_quorum() -> TestResult {
+fn documented_maintenance_restore_and_recovery_steps_work() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);
@@ -552,7 +552,7 @@ fn the_task_pages_maintain_restore_and_recover_a_quorum() -> TestResult {
 
 /// Conformance 258. Replaces a disk, grows the quorum, and then replaces all original machines.
 #[test]
-fn the_operations_page_changes_the_voters() -> TestResult {
+fn documented_voter_change_steps_work() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut nodes = machines(&cluster, 7);
     let mut workstation = nodes.remove(6);

@@ -111,7 +111,7 @@ fn voter_with_a_shorter_log_that_moves_while_the_leader_dies_is_found() -> TestR
 }
 
 #[test]
-fn wrong_advertised_addresses_are_reported_and_stay_out_of_the_log() -> TestResult {
+fn wrong_advertised_addresses_are_reported_and_not_written_to_the_log() -> TestResult {
     let mut voters = logged_voters(0, FailureDetection::Fixed)?;
     let wrong = [
         advertise_wrongly(&mut voters, 2)?,
@@ -162,7 +162,8 @@ fn observer_whose_leader_and_only_bootstrap_server_hangs_finds_the_next_leader()
 }
 
 #[test]
-fn voters_that_know_only_ids_and_one_address_form_a_quorum_that_outlives_it() -> TestResult {
+fn voters_configured_with_ids_and_one_bootstrap_address_survive_losing_that_address() -> TestResult
+{
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
         .format()?;
@@ -188,7 +189,7 @@ fn voters_that_know_only_ids_and_one_address_form_a_quorum_that_outlives_it() ->
 }
 
 #[test]
-fn ids_without_addresses_need_bootstrap_servers() -> TestResult {
+fn voter_ids_without_addresses_require_bootstrap_servers() -> TestResult {
     let mut voters = fixed_voter().configure()?;
     voters.set(1, "controller.quorum.voters=\nquorum.voters=1,2,3")?;
     let config = voters.config(1).to_string_lossy();
@@ -214,7 +215,7 @@ fn client_listener_as_a_bootstrap_server_is_reported() -> TestResult {
 
 /// A wrong address would stay in the log when a second voter is added.
 #[test]
-fn only_voter_writes_its_new_address_only_after_it_has_reached_it() -> TestResult {
+fn sole_voter_logs_its_new_address_only_after_verifying_it() -> TestResult {
     let mut voters = voter().start()?;
     let wrong = advertise_wrongly(&mut voters, 1)?;
     wait_for_problem(&voters, 1, &format!("at {wrong}: the node advertises"));

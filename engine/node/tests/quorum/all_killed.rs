@@ -139,7 +139,7 @@ fn batch_and_line(record: &Record) -> (u64, usize) {
 }
 
 #[test]
-fn an_atomic_batch_is_whole_or_not_there_through_kills() -> TestResult {
+fn atomic_batch_is_all_or_nothing_across_kills() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let appends = AtomicAppends::start(&bootstrap);

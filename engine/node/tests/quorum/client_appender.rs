@@ -88,7 +88,7 @@ async fn record_is_sent_without_a_flush_and_after_the_client_is_dropped() -> Tes
 }
 
 #[test]
-fn records_that_end_with_their_runtime_are_logged() -> TestResult {
+fn records_lost_at_runtime_shutdown_are_logged() -> TestResult {
     let voter = voter().start()?;
     let path = voter.directory().join("client.log");
     let subscriber = tracing_subscriber::fmt().with_writer(std::fs::File::create(&path)?);
@@ -127,7 +127,7 @@ fn allocations_grow_with_batches_and_not_with_records() -> TestResult {
 }
 
 #[tokio::test]
-async fn refused_record_stops_only_its_appender_and_exactly_there() -> TestResult {
+async fn refused_record_stops_only_its_appender_at_exactly_that_record() -> TestResult {
     let voter = voter().start()?;
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(&voter).await?;
@@ -206,7 +206,7 @@ async fn push_waits_at_8_mib_and_takes_no_record_if_it_is_cancelled() -> TestRes
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deadline_divides_the_records_into_stored_unknown_and_not_stored() -> TestResult {
+async fn timeout_classifies_records_as_stored_unknown_or_not_stored() -> TestResult {
     let (voter, network) = relayed(voter().alone().configure()?)?;
     let client = ClientBuilder::new(voter.bootstrap())
         .deadline(s(3))

@@ -73,7 +73,7 @@ fn make_leader(voters: &Voters, id: i32) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lists_equal_a_plain_map_through_compaction_truncation_and_restarts() -> TestResult {
+async fn lists_match_a_reference_map_through_compaction_truncation_and_restarts() -> TestResult {
     let mut voters = fault_voters(3)
         .network(Network::default())
         .setting("internal.metadata.log.segment.bytes=524288")

@@ -44,7 +44,7 @@ impl OwnerAndWaiter {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn owner_and_waiter_continue_after_conditions_were_off_for_a_ttl() -> TestResult {
+async fn lock_owner_and_waiter_continue_after_conditions_were_disabled_for_a_ttl() -> TestResult {
     let voter = voter().start()?;
     let users = OwnerAndWaiter::start(&voter).await?;
     let client = client_of(&voter).await?;
@@ -79,7 +79,7 @@ async fn lock_does_not_expire_while_the_quota_refuses_its_heartbeats() -> TestRe
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deleting_the_heartbeat_of_a_long_held_lock_lets_no_waiter_in() -> TestResult {
+async fn deleting_the_heartbeat_of_a_long_held_lock_admits_no_waiter() -> TestResult {
     let voter = voter().start()?;
     let users = OwnerAndWaiter::start(&voter).await?;
     let client = client_of(&voter).await?;
@@ -95,7 +95,7 @@ async fn deleting_the_heartbeat_of_a_long_held_lock_lets_no_waiter_in() -> TestR
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn waiter_outwaits_an_owner_whose_claim_a_restore_has_lost() -> TestResult {
+async fn waiter_waits_out_the_ttl_of_an_owner_whose_claim_a_restore_lost() -> TestResult {
     let mut voter = with_conditions(fixed_voter().start()?);
     let earlier_owner = [
         Write::put("job/lock", "dead"),

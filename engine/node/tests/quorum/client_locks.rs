@@ -159,7 +159,8 @@ async fn new_client_takes_an_expired_lock_at_once_and_removes_dead_waiters() -> 
 }
 
 #[tokio::test]
-async fn call_that_is_cancelled_every_millisecond_gets_the_lock_also_on_0_5_0() -> TestResult {
+async fn lock_call_cancelled_every_millisecond_still_acquires_the_lock_also_on_0_5_0() -> TestResult
+{
     for builder in [voter(), voters_running(release(FIFTH))] {
         let voters = with_conditions(builder.start()?);
         let client = client_of(&voters).await?;
@@ -192,7 +193,7 @@ async fn call_does_not_wait_behind_a_cancelled_call_or_dropped_lock_of_its_clien
 }
 
 #[test]
-fn processes_that_exit_while_they_wait_do_not_keep_a_free_lock_from_each_other() -> TestResult {
+fn waiters_that_exit_do_not_block_each_other_from_a_free_lock() -> TestResult {
     let voter = voter().start()?;
     let runtime = || Builder::new_current_thread().enable_all().build();
     runtime()?.block_on(async { leave_dead_owner_and_waiters(&client_of(&voter).await?).await })?;

@@ -69,7 +69,7 @@ async fn waiting_appends_share_batches_and_one_producer() -> TestResult {
 }
 
 #[tokio::test]
-async fn refusal_fails_only_its_caller_and_merging_keeps_each_field() -> TestResult {
+async fn refusal_fails_only_its_caller_and_batch_merging_preserves_record_fields() -> TestResult {
     let voter = voter().start()?;
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
     let client = client_of(&voter).await?;
@@ -115,7 +115,7 @@ async fn refusal_fails_only_its_caller_and_merging_keeps_each_field() -> TestRes
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn retry_of_a_forgotten_producer_is_unknown_and_not_stored_again() -> TestResult {
+async fn retry_of_an_evicted_producer_has_an_unknown_outcome_and_is_not_duplicated() -> TestResult {
     let (mut voter, network) = relayed(voter().setting("producer.ids.max=16").configure()?)?;
     let options = ClientOptions {
         deadline: s(600),
@@ -258,7 +258,7 @@ async fn put_overtakes_a_backlog_of_appends() -> TestResult {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn calls_that_are_always_cancelled_leave_a_hung_leader() -> TestResult {
+async fn client_leaves_a_hung_leader_even_if_every_call_is_cancelled() -> TestResult {
     let voters = fault_voters(3).start()?;
     let mut changes = client_of(&voters)
         .await?
@@ -455,7 +455,7 @@ async fn client_works_with_a_quorum_of_0_4_0_and_does_not_merge() -> TestResult 
 }
 
 #[test]
-fn commands_of_0_4_0_write_and_read_merged_batches() -> TestResult {
+fn cli_of_0_4_0_writes_and_reads_merged_batches() -> TestResult {
     let voters = voters(3).start()?;
     let old = |arguments: &[&str], input: &str| {
         let mut command = Command::new(release(FOURTH));

@@ -109,7 +109,7 @@ async fn new_leader_reports_the_offset_of_every_batch_in_flight() -> TestResult 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn restarted_leader_finds_the_offsets_on_its_disk() -> TestResult {
+async fn restarted_leader_finds_the_offsets_of_retried_batches_on_disk() -> TestResult {
     let (mut voter, network) = relayed(voter().configure()?)?;
     let client = patient_client(&voter).await?;
     let appends = append_unheard(&client, &voter, &network, BATCHES).await?;
@@ -141,7 +141,7 @@ async fn offsets_of_compacted_batches_are_unknown_only_after_a_restart() -> Test
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_of_0_5_0_stores_no_batch_of_a_wide_window_twice() -> TestResult {
+async fn leader_of_0_5_0_duplicates_no_batch_with_many_in_flight() -> TestResult {
     let old = release(FIFTH);
     let (mut voter, network) = relayed(voter().configure()?)?;
     let client = patient_client(&voter).await?;
@@ -154,7 +154,7 @@ async fn leader_of_0_5_0_stores_no_batch_of_a_wide_window_twice() -> TestResult 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn window_of_an_open_connection_is_narrow_while_a_voter_runs_0_5_0() -> TestResult {
+async fn in_flight_window_stays_narrow_while_a_voter_runs_0_5_0() -> TestResult {
     let old = release(FIFTH);
     let (mut voters, network) = relayed(voters(3).configure()?)?;
     let client = patient_client(&voters).await?;

@@ -99,7 +99,7 @@ fn log_disk_bytes(voters: &Voters, id: i32) -> u64 {
 
 /// Fixed voters may include older releases, which cannot read a compacted log.
 #[test]
-fn fixed_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
+fn static_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
     let voters = fixed_voters(3).start()?;
     let compact = || set_policy(&voters, &["cleanup.policy=compact"]);
     assert_refused(&compact(), &["quorate quorum upgrade"]);
@@ -113,7 +113,7 @@ fn fixed_voters_refuse_compaction_until_they_are_upgraded() -> TestResult {
 }
 
 #[test]
-fn compacted_quorum_stays_small_and_everybody_gets_its_state() -> TestResult {
+fn compacted_log_stays_small_and_every_reader_gets_its_full_state() -> TestResult {
     let segment = 128 * 1024;
     let mut voters = fault_voters(3)
         .observers(1)
@@ -234,7 +234,7 @@ fn back_up_and_restore(voters: &Voters, state: &State) -> TestResult {
 }
 
 #[test]
-fn old_records_go_by_the_size_of_the_log() -> TestResult {
+fn size_based_retention_removes_old_records() -> TestResult {
     let voters = voters(3)
         .setting("internal.metadata.log.segment.bytes=65536")
         .start()?;

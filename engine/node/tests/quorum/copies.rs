@@ -36,7 +36,7 @@ const TABLE: [Row; 11] = [
 ];
 
 #[test]
-fn each_situation_of_a_directory_ends_as_the_manual_says() -> TestResult {
+fn each_copied_directory_scenario_behaves_as_documented() -> TestResult {
     let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/backup.md"))?;
     for (name, routine, ids, value) in TABLE {
         println!("{name}, for the voters {ids:?}");

@@ -109,7 +109,7 @@ fn corrupt_snapshot_until(voters: &Voters, id: i32, words: &str, mut meanwhile: 
 }
 
 #[test]
-fn leader_with_a_damaged_snapshot_hands_over_and_loads_another() -> TestResult {
+fn leader_with_a_damaged_snapshot_transfers_leadership_and_downloads_a_new_one() -> TestResult {
     let voters = compacted_quorum()?;
     let first = voters.leader()?;
     let id = first.leader_id;
@@ -124,8 +124,7 @@ fn leader_with_a_damaged_snapshot_hands_over_and_loads_another() -> TestResult {
 }
 
 #[test]
-fn damaged_snapshots_of_two_voters_are_found_without_a_reader_and_wait_for_the_third() -> TestResult
-{
+fn two_voters_detect_their_damaged_snapshots_unread_and_wait_for_the_third_voter() -> TestResult {
     let mut voters = compacted_quorum()?;
     voters.stop_all()?;
     for id in [1, 2] {

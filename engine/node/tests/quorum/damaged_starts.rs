@@ -19,7 +19,7 @@ fn start_repaired(voters: &mut Voters, id: i32) -> TestResult {
 }
 
 #[test]
-fn damaged_and_missing_segments_come_back_and_a_lost_end_does_not() -> TestResult {
+fn damaged_and_missing_segments_are_repaired_but_a_lost_log_tail_is_not() -> TestResult {
     let mut voters = fault_voters(3)
         .setting("internal.metadata.log.segment.bytes=131072")
         .start()?;
@@ -83,7 +83,7 @@ fn snapshot_with_a_damaged_header_and_a_missing_one_are_loaded_again() -> TestRe
 }
 
 #[test]
-fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
+fn log_without_a_history_id_is_not_repaired_from_a_voter_that_has_one() -> TestResult {
     let mut voters = compacted_quorum()?;
     // Without compaction, the last records exist only in the last segment.
     let keep = ["quorum", "policy", "--set", "cleanup.policy=keep"];
@@ -110,7 +110,7 @@ fn log_without_a_history_id_takes_no_copy_of_a_voter_with_one() -> TestResult {
 }
 
 #[test]
-fn export_or_snapshot_of_another_cluster_in_the_folder_of_a_log_stops_the_start() -> TestResult {
+fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestResult {
     let (mut own, other) = (voters(1).start()?, scratch_dir());
     put(&own, 0..200);
     let export = |voters: &Voters, to: &Path| {

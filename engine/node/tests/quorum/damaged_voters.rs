@@ -23,7 +23,7 @@ fn corrupt_record(voters: &Voters, id: i32) {
 }
 
 #[test]
-fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> TestResult {
+fn records_corrupted_on_two_voters_are_repaired_from_the_third() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     // The producer is idempotent, so that a retry after an election stores no second copy.
     let producer = RawClient::connect(&voters.address(1))?
@@ -83,7 +83,7 @@ fn records_that_rotted_on_two_voters_of_three_come_back_from_the_third() -> Test
 }
 
 #[test]
-fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> TestResult {
+fn segment_removed_or_emptied_under_a_running_leader_is_repaired() -> TestResult {
     let mut voters = fault_voters(3)
         .setting("internal.metadata.log.segment.bytes=131072")
         .start()?;
@@ -110,7 +110,7 @@ fn segment_that_is_removed_or_emptied_under_a_running_leader_comes_back() -> Tes
 }
 
 #[test]
-fn new_leader_repairs_the_batch_behind_which_its_only_follower_continues() -> TestResult {
+fn new_leader_repairs_the_batch_that_precedes_its_only_followers_fetch_offset() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let append = |voters: &Voters, number: u8| {
         assert_eq!(produce_at_leader(voters, &batch(&[number; 10_000])).0, 0);

@@ -64,7 +64,7 @@ fn wait_until_deleted_segments_are_closed(voters: &Voters) {
 }
 
 #[test]
-fn retention_truncates_only_segments_that_nobody_else_has() -> TestResult {
+fn retention_truncates_only_segment_files_that_nothing_else_references() -> TestResult {
     let voter = with_small_segments(1)?;
     append(&voter, 32 * MIB)?;
     let mut paths = segments(&voter);

@@ -85,7 +85,7 @@ fn observed_end(voters: &Voters, id: i32) -> Option<Offset> {
 /// Observer 5 knows only an unreachable address. Observer 4 also knows a proxy, which connects it
 /// to observer 5 twice before it reaches a voter.
 #[test]
-fn an_observer_finds_its_leader_by_an_address_that_leads_to_any_node() -> TestResult {
+fn observer_finds_the_leader_through_an_address_of_any_node() -> TestResult {
     let mut voters = fault_voters(3).observers(2).configure()?;
     let (nobody, anybody) = (voters.free_port(0), voters.free_port(1));
     for (id, known) in [
@@ -124,7 +124,7 @@ fn an_observer_finds_its_leader_by_an_address_that_leads_to_any_node() -> TestRe
 /// The voters move one at a time. Only the moving voter gets an updated voter list, so the others
 /// must learn the leader's address from the leader.
 #[test]
-fn every_address_of_a_quorum_changes_one_by_one() -> TestResult {
+fn quorum_survives_changing_every_address_one_by_one() -> TestResult {
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
         .format()?;
@@ -156,7 +156,7 @@ fn every_address_of_a_quorum_changes_one_by_one() -> TestResult {
 
 /// Only the client listener of voter 2 moves. Its controller listener keeps its address.
 #[test]
-fn clients_are_sent_to_where_the_leader_is_now() -> TestResult {
+fn clients_are_directed_to_the_leaders_current_address() -> TestResult {
     let mut voters = voters(3).start()?;
     let all_know = |voters: &Voters, leader: i32, host: &str| {
         make_leader(voters, leader);

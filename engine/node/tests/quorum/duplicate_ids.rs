@@ -7,22 +7,22 @@ use std::fs;
 
 /// Two nodes share an id when a replacement starts before the old node has stopped.
 #[test]
-fn change_of_rules_fails_while_two_nodes_have_one_id() -> TestResult {
+fn acl_change_fails_while_two_nodes_have_one_id() -> TestResult {
     change_rules_beside_a_second(2, false)
 }
 
 #[test]
-fn change_of_rules_fails_while_a_copy_of_an_observer_runs() -> TestResult {
+fn acl_change_fails_while_a_copy_of_an_observer_runs() -> TestResult {
     change_rules_beside_a_second(2, true)
 }
 
 #[test]
-fn change_of_rules_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
+fn acl_change_fails_while_a_node_has_the_id_of_the_leader() -> TestResult {
     change_rules_beside_a_second(1, false)
 }
 
 #[test]
-fn change_of_rules_fails_while_a_fixed_leader_refuses_its_namesake() -> TestResult {
+fn acl_change_fails_while_a_static_leader_refuses_a_node_with_its_id() -> TestResult {
     let mut secured = Secured::of(
         fixed_voters(2)
             .detection(FailureDetection::Fixed)

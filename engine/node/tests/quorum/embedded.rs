@@ -77,7 +77,7 @@ fn clients_see_the_commands_and_append_only_admitted_records() {
 }
 
 #[test]
-fn a_backup_under_load_restores_the_state_of_its_end() {
+fn backup_under_load_restores_the_state_at_its_end_offset() {
     let (old, new) = (Quorum::of(3), Quorum::of(3));
     let (nodes, backup, is_saved) = (old.start_all(), old.dir(9), AtomicBool::new(false));
     fill(&nodes[0]);
@@ -116,7 +116,7 @@ fn a_backup_under_load_restores_the_state_of_its_end() {
 }
 
 #[test]
-fn a_backup_without_a_saved_state_is_applied_once_at_each_restore() {
+fn backup_without_a_snapshot_is_replayed_once_per_restore() {
     let old = Quorum::of(1);
     let (node, backup) = (old.start(0, None), old.dir(9));
     assert_eq!([add(&node), add(&node)], [1, 2]);
@@ -191,7 +191,7 @@ fn nodes_propose_over_mutual_tls_and_a_node_without_it_cannot() {
 }
 
 #[test]
-fn the_client_of_a_node_works_on_after_the_ca_is_replaced() {
+fn client_of_a_node_keeps_working_after_the_ca_is_replaced() {
     let quorum = Quorum::of(1);
     let [used, next] = [8, 9].map(|number| quorum.dir(number));
     for certs in [&used, &next] {
@@ -228,7 +228,7 @@ fn the_client_of_a_node_works_on_after_the_ca_is_replaced() {
 }
 
 #[test]
-fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
+fn state_machine_files_ahead_of_a_recovered_log_are_refused() {
     let quorum = Quorum::of(1);
     let end = commit(&quorum.start(0, None), "+1").offset + 1;
     recover(&quorum);
@@ -248,7 +248,7 @@ fn own_files_that_are_ahead_of_a_recovered_log_are_refused() {
 }
 
 #[test]
-fn a_state_has_no_rules_for_its_readers_and_its_backup_has_them() {
+fn acls_are_hidden_from_state_readers_but_included_in_the_backup() {
     let (old, new) = (Quorum::of(1), Quorum::of(1));
     let secured = |config: Config| {
         let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";

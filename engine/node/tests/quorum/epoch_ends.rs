@@ -32,7 +32,7 @@ fn append(client: &mut RawClient) -> i64 {
 }
 
 #[test]
-fn a_new_leader_tells_where_the_epoch_of_the_old_one_ended() -> TestResult {
+fn new_leader_reports_the_end_offset_of_the_previous_epoch() -> TestResult {
     let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let old = voters.leader()?;
     let last_of_old = append(&mut RawClient::connect(&voters.address(old.leader_id))?);

@@ -42,7 +42,7 @@ impl ProducerContext for Reports {
 }
 
 #[test]
-fn librdkafka_stores_a_record_once_that_timed_out_before_a_refused_one() -> TestResult {
+fn librdkafka_does_not_duplicate_a_timed_out_record_that_precedes_a_refused_one() -> TestResult {
     let voters = voters(3).start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
     run(voters.client(&policy), "", WAIT_LIMIT).expect_success();
@@ -90,7 +90,7 @@ fn librdkafka_stores_a_record_once_that_timed_out_before_a_refused_one() -> Test
 }
 
 #[test]
-fn producer_skips_a_batch_above_the_limit_of_batches_or_of_requests() -> TestResult {
+fn producer_continues_after_a_batch_above_the_batch_or_request_size_limit() -> TestResult {
     let voters = voter().start()?;
     let mut client = RawClient::connect(&voters.address(1))?;
     let id = client.init_producer_id(None)?.id;

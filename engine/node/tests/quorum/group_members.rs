@@ -192,7 +192,7 @@ fn member_keeps_its_generation_and_assignment_until_it_leaves() -> TestResult {
 }
 
 #[test]
-fn member_that_joins_during_a_handover_is_stored() -> TestResult {
+fn member_that_joins_during_a_leadership_transfer_is_stored() -> TestResult {
     let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let lagging = voters.leader()?.leader_id % 3 + 1;
     voters.wait_until_caught_up(lagging)?;
@@ -227,7 +227,7 @@ fn static_member_with_an_id_that_was_never_stored_is_not_fenced() -> TestResult 
 }
 
 #[test]
-fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult {
+fn latest_offset_follows_the_last_data_record_despite_later_control_records() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     assert_eq!(watermarks(&voters), (0, 0));
     voters.append("one\ntwo\n")?;
@@ -244,7 +244,7 @@ fn latest_offset_follows_the_last_record_whatever_comes_after_it() -> TestResult
 }
 
 #[test]
-fn commands_metrics_and_status_show_the_lag() -> TestResult {
+fn cli_metrics_and_status_show_consumer_lag() -> TestResult {
     let voters = voters(1).start()?;
     voters.append("one\ntwo\nthree\n")?;
     let second = read_all(&voters.bootstrap())[1].offset;
@@ -289,7 +289,7 @@ fn commands_metrics_and_status_show_the_lag() -> TestResult {
 }
 
 #[test]
-fn commits_have_a_bound_of_their_own_and_leave_the_quota_to_data() -> TestResult {
+fn offset_commits_have_their_own_limit_and_do_not_use_the_data_quota() -> TestResult {
     let mut voters = voters(1).setting("log.max.bytes=1048576").start()?;
     let name = "g".repeat(512);
     let refusal = (0..2_000)

@@ -62,7 +62,7 @@ fn consumer_with_a_group_id_reads_its_assigned_partition_and_closes_soon() -> Te
 }
 
 #[test]
-fn subscription_to_a_log_for_kafkas_nodes_fails_and_the_consumer_closes_soon() -> TestResult {
+fn subscribing_to_a_kraft_format_log_fails_and_the_consumer_closes_promptly() -> TestResult {
     let voters = fixed_voter().setting("records=kraft").start()?;
     let consumer: BaseConsumer = with_group(&voters.bootstrap()).create().unwrap();
     consumer.subscribe(&[TOPIC]).expect("a subscription");
@@ -157,7 +157,7 @@ fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestRe
 }
 
 #[test]
-fn commit_without_a_majority_is_not_acknowledged_and_is_undone_with_its_record() -> TestResult {
+fn offset_commit_without_a_majority_is_unacknowledged_and_undone_by_truncation() -> TestResult {
     let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let old = voters.leader()?;
     let (port, others) = (voters.port(old.leader_id), voters.others(old.leader_id));

@@ -51,7 +51,7 @@ fn set_rules(secured: &Secured, id: i32, rules: &str) -> TestResult {
 }
 
 #[test]
-fn lost_rules_open_nothing_and_lost_users_are_not_replaced() -> TestResult {
+fn lost_acl_file_grants_no_access_and_a_lost_users_file_is_not_recreated() -> TestResult {
     let mut secured = Secured::start(1)?;
     secured
         .voters
@@ -85,7 +85,7 @@ fn lost_rules_open_nothing_and_lost_users_are_not_replaced() -> TestResult {
 }
 
 #[test]
-fn voter_with_a_new_disk_leads_only_after_the_files_are_copied() -> TestResult {
+fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> TestResult {
     let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     secured.voters.stop(3)?;
     let dir = secured.voters.data_dir(3);
@@ -257,7 +257,7 @@ fn voter_that_drops_its_authorizer_alone_changes_no_user_and_does_not_lead() -> 
 }
 
 #[test]
-fn leader_judges_a_passed_on_request_by_its_own_rules() -> TestResult {
+fn leader_authorizes_a_forwarded_request_with_its_own_acls() -> TestResult {
     const MAY_ALTER: &str = "allow ALTER cluster * alice\n";
     let secured = Secured::start(3)?;
     let leader = secured.voters.leader()?.leader_id;
@@ -285,7 +285,7 @@ fn leader_judges_a_passed_on_request_by_its_own_rules() -> TestResult {
 }
 
 #[test]
-fn user_without_rights_sees_the_cluster_and_a_wrong_password_waits() -> TestResult {
+fn unprivileged_user_sees_the_cluster_and_a_wrong_password_is_delayed() -> TestResult {
     let secured = Secured::start(1)?;
     set_rules(&secured, 1, "")?;
     let response = ask(&secured, 1, DescribeClusterRequest::default().into())?;
@@ -306,7 +306,7 @@ fn user_without_rights_sees_the_cluster_and_a_wrong_password_waits() -> TestResu
 }
 
 #[test]
-fn change_counts_when_its_command_ends_and_a_removal_of_nothing_fails() -> TestResult {
+fn access_change_applies_when_its_command_returns_and_removing_nothing_fails() -> TestResult {
     let secured = Secured::start(1)?;
     let client =
         |arguments: &[&str], input| run(secured.voters.client(arguments), input, WAIT_LIMIT);
@@ -421,7 +421,7 @@ fn quiet_node_serves_no_request_after_the_login_has_expired() -> TestResult {
 }
 
 #[test]
-fn list_shows_the_rules_of_the_leader() -> TestResult {
+fn acl_list_shows_the_rules_of_the_leader() -> TestResult {
     let mut secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     if secured.voters.leader()?.leader_id == 1 {
         secured.voters.stop(1)?;
@@ -445,7 +445,7 @@ fn list_shows_the_rules_of_the_leader() -> TestResult {
 
 /// Without the name of the topic, the leader does not list its observers.
 #[test]
-fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
+fn acl_change_that_may_have_missed_a_node_fails() -> TestResult {
     let secured = Secured::start(1)?;
     let settings = secured.settings_file(AuthMethod::Certificate)?;
     set_rules(&secured, 1, "allow ALTER cluster * alice\n")?;
@@ -465,7 +465,7 @@ fn change_of_rules_that_may_have_missed_a_node_fails() -> TestResult {
 }
 
 #[test]
-fn request_passed_on_to_a_hung_leader_ends_with_the_next_election() -> TestResult {
+fn request_forwarded_to_a_hung_leader_ends_at_the_next_election() -> TestResult {
     let secured = Secured::of(fixed_voters(3).detection(FailureDetection::Fixed))?;
     let leader = secured.voters.leader()?.leader_id;
     let follower = secured.voters.others(leader)[0];
@@ -515,7 +515,7 @@ fn commands_notice_another_node_at_the_address_of_a_voter() -> TestResult {
 }
 
 #[test]
-fn change_of_rules_just_after_an_election_reaches_an_observer_that_comes_late() -> TestResult {
+fn acl_change_just_after_an_election_reaches_an_observer_that_comes_late() -> TestResult {
     // With this timeout, the leader waits for observers much longer than the test pauses one.
     let builder = voters(1)
         .observers(1)
@@ -547,7 +547,7 @@ fn change_of_rules_just_after_an_election_reaches_an_observer_that_comes_late() 
 
 /// A false success would let the user log in again once the node has a SASL listener.
 #[test]
-fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResult {
+fn node_without_sasl_does_not_report_a_user_in_its_file_as_absent() -> TestResult {
     let rules = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n\
                  super.users=User:ANONYMOUS\n";
     let mut voter = fixed_voter().setting(rules).format()?;
@@ -569,7 +569,7 @@ fn node_without_a_login_does_not_claim_to_lack_a_user_of_its_file() -> TestResul
 
 /// Consumers that wait at the log end share one encoded response, which must not bypass the ACLs.
 #[test]
-fn waiting_consumer_that_lost_its_right_gets_no_records_of_its_neighbours() -> TestResult {
+fn waiting_consumer_that_lost_permission_gets_no_records_shared_with_others() -> TestResult {
     let secured = Secured::of(voters(1).setting("quorate.client.loops=0"))?;
     let voters = &secured.voters;
     voters.append("first\n")?;

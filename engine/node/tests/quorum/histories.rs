@@ -44,7 +44,7 @@ pub fn stored_history(voters: &Voters, id: i32) -> u64 {
 }
 
 #[test]
-fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
+fn reformatted_initial_voter_is_not_followed() -> TestResult {
     let mut voters = unformatted()?;
     format_anew(&voters, 1, &["--standalone"]);
     format_anew(&voters, 2, &[]);
@@ -87,7 +87,7 @@ fn first_voter_that_is_formatted_again_is_not_followed() -> TestResult {
 }
 
 #[test]
-fn first_voter_with_a_new_cluster_id_gives_way_and_both_sides_say_why() -> TestResult {
+fn initial_voter_with_a_new_cluster_id_yields_and_both_sides_log_why() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     voters.append(&lines(10))?;
     voters.kill(1)?;
@@ -110,7 +110,7 @@ fn first_voter_with_a_new_cluster_id_gives_way_and_both_sides_say_why() -> TestR
 }
 
 #[test]
-fn emptied_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
+fn wiped_voter_with_its_old_directory_id_elects_nobody() -> TestResult {
     let mut voters = unformatted()?;
     let voter = |id| format!("{id}@{}:AAAAAAAAAAAAAAAAAAA{id}AA", voters.peer_address(id));
     let initial = [1, 2, 3].map(voter).join(",");
@@ -163,7 +163,7 @@ fn damaged_history_file_stops_the_start_and_can_be_removed() -> TestResult {
 }
 
 #[test]
-fn snapshot_of_another_history_stops_the_start_and_an_own_one_names_the_history() -> TestResult {
+fn foreign_snapshot_prevents_startup_and_an_own_snapshot_supplies_the_history_id() -> TestResult {
     let [mut own, mut other] = [fixed_voter().start()?, fixed_voter().start()?];
     let snapshots = [&own, &other].map(|one| {
         run_until_success(one, &["quorum", "upgrade"]);

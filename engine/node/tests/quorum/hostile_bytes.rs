@@ -103,7 +103,7 @@ fn all_versions(kind: ListenerKind) -> impl Iterator<Item = (i16, i16)> {
 }
 
 #[test]
-fn damaged_frames_of_every_request_move_nothing() -> TestResult {
+fn corrupt_frames_of_every_request_type_change_no_state() -> TestResult {
     const FRAMES_EACH: usize = 60;
     let mut quorum = TestedQuorum::start(3)?;
     let mut chance = Chance(1);
@@ -136,7 +136,7 @@ fn damaged_frames_of_every_request_move_nothing() -> TestResult {
 /// Checks that a node reserves no memory for elements that a request only announces. A small frame
 /// could otherwise allocate gigabytes, as in Kafka's bug KAFKA-2878.
 #[test]
-fn announced_counts_reserve_nothing() -> TestResult {
+fn claimed_array_lengths_allocate_no_memory() -> TestResult {
     const CONNECTIONS: usize = 900;
     let mut quorum = TestedQuorum::start(1)?;
     let counts: [&[u8]; 7] = [
@@ -169,7 +169,7 @@ fn announced_counts_reserve_nothing() -> TestResult {
 }
 
 #[test]
-fn wrong_lengths_end_the_connection() -> TestResult {
+fn invalid_frame_lengths_close_the_connection() -> TestResult {
     let mut quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
         let lengths = [
@@ -222,7 +222,7 @@ fn unknown_requests_and_versions_end_the_connection() -> TestResult {
 
 /// Another implementation crashed because it did not validate the length of a client id.
 #[test]
-fn client_ids_are_checked() -> TestResult {
+fn client_ids_in_request_headers_are_validated() -> TestResult {
     let mut quorum = TestedQuorum::start(1)?;
     let header = |client_id: &[u8]| {
         let head = [0, 18, 0, 0, 0, 0, 0, 7];
@@ -266,7 +266,7 @@ fn client_ids_are_checked() -> TestResult {
 }
 
 #[test]
-fn every_client_learns_which_versions_there_are() -> TestResult {
+fn every_client_gets_the_supported_api_versions() -> TestResult {
     let quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
         let mut client = Stranger::connect(&quorum.address(kind));
@@ -350,7 +350,7 @@ fn put_uvarint(out: &mut Vec<u8>, mut value: u32) {
 }
 
 #[test]
-fn unknown_tags_are_passed_over_and_malformed_ones_end_the_connection() -> TestResult {
+fn unknown_tags_are_skipped_and_malformed_ones_end_the_connection() -> TestResult {
     let mut quorum = TestedQuorum::start(1)?;
     let large = vec![7; 60_000];
     let many: Vec<(u32, &[u8])> = (100..1100).map(|tag| (tag, &b"x"[..])).collect();
@@ -438,7 +438,7 @@ fn fetch_topic(name: &str, topic_id: Uuid, partitions: &[i32]) -> fetch::FetchTo
 
 /// Another implementation crashed on a Fetch for two topics.
 #[test]
-fn odd_fetches_are_answered_partition_by_partition() -> TestResult {
+fn unusual_fetches_get_a_result_per_partition() -> TestResult {
     let mut quorum = TestedQuorum::start(1)?;
     let other = Uuid([9; 16]);
     let long = "x".repeat(300);
@@ -479,7 +479,7 @@ fn odd_fetches_are_answered_partition_by_partition() -> TestResult {
 
 /// Conformance 135.
 #[test]
-fn odd_questions_about_the_quorum_are_answered_partition_by_partition() -> TestResult {
+fn unusual_describe_quorum_requests_get_a_result_per_partition() -> TestResult {
     let quorum = TestedQuorum::start(1)?;
     for kind in KINDS {
         let mut client = Stranger::connect(&quorum.address(kind));

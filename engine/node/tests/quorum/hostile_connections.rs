@@ -151,7 +151,7 @@ fn ask_and_leave(door: &Door) {
 }
 
 #[test]
-fn clients_that_vanish_cost_others_no_more_than_clients_that_ask() -> TestResult {
+fn clients_that_disconnect_slow_others_no_more_than_normal_clients() -> TestResult {
     on_both_listeners(|| voters(1).alone(), vanish)
 }
 
@@ -179,7 +179,7 @@ fn vanish(host: &Host, door: &Door) -> TestResult {
 }
 
 #[test]
-fn damaged_requests_cost_others_no_more_than_good_ones() -> TestResult {
+fn malformed_requests_slow_others_no_more_than_valid_ones() -> TestResult {
     on_both_listeners(|| voters(1).alone(), send_damaged)
 }
 
@@ -306,7 +306,7 @@ fn send_slowly(host: &Host, door: &Door) -> TestResult {
 /// The idle timeout also caps the 30 s that a request may take to arrive, which shortens this test.
 /// The client keeps sending, so it is never idle.
 #[test]
-fn a_request_that_comes_byte_by_byte_is_ended() -> TestResult {
+fn request_trickled_byte_by_byte_times_out() -> TestResult {
     let build = || voters(1).setting("quorate.connection.idle.ms=2000\n");
     on_both_listeners(build, send_byte_by_byte)
 }
@@ -351,7 +351,7 @@ fn metadata(topics: usize) -> Vec<u8> {
 
 /// Responses are sent in order, so they stay in memory while an earlier Fetch waits for records.
 #[test]
-fn answers_that_lie_behind_a_waiting_fetch_keep_nobody_waiting() -> TestResult {
+fn responses_queued_behind_a_waiting_fetch_block_no_other_client() -> TestResult {
     (0..=1).try_for_each(|loops| {
         let settings = format!("quorate.answers.max.bytes=1048576\nquorate.client.loops={loops}\n");
         on_both_listeners(
@@ -498,7 +498,7 @@ fn wait_for_memory_pressure(voter: &Voters, gauge: &str, bytes: usize) {
 
 /// When partial requests fill the budget, the node must still read their remainders.
 #[test]
-fn half_requests_that_use_up_all_memory_are_finished() -> TestResult {
+fn partial_requests_that_exhaust_memory_can_still_complete() -> TestResult {
     let finish = |host: &Host, door: &Door| {
         let (mut strangers, request) = half_requests(host, door);
         for stranger in &mut strangers {
@@ -517,7 +517,7 @@ fn half_requests_that_use_up_all_memory_are_finished() -> TestResult {
 }
 
 #[test]
-fn half_requests_that_use_up_all_memory_are_closed_for_others() -> TestResult {
+fn partial_requests_that_exhaust_memory_are_closed_to_serve_others() -> TestResult {
     on_both_listeners(|| with_small_request_budget(0), send_halves)
 }
 
@@ -545,7 +545,7 @@ fn raise_own_limit() {
 /// Other systems accumulated half-open sockets until they had no file descriptors left to accept a
 /// connection or open a segment.
 #[test]
-fn descriptors_are_kept_for_the_log_and_come_back_from_clients() -> TestResult {
+fn file_descriptors_are_reserved_for_the_log_and_reclaimed_from_clients() -> TestResult {
     const LIMIT: u64 = 256;
     let limit_files = |command: &mut Command| {
         let limited = || {

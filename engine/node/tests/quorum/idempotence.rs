@@ -16,7 +16,7 @@ const KILLS: usize = 8;
 const ACKS_BETWEEN: u64 = 400;
 
 #[test]
-fn nothing_is_missing_and_nothing_there_twice_when_leaders_are_killed() -> TestResult {
+fn leader_kills_neither_lose_nor_duplicate_records() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start_idempotent(&bootstrap, 4);
@@ -71,7 +71,7 @@ fn init(voters: &Voters, id: i32, transactional_id: Option<&str>) -> ProducerId 
 }
 
 #[test]
-fn every_node_gives_out_ids_of_its_own_and_none_for_transactions() -> TestResult {
+fn every_node_issues_unique_producer_ids_and_refuses_transactions() -> TestResult {
     let voters = voters(3).start()?;
     let mut ids = HashSet::new();
     for node in [1, 2, 3, 1, 2, 3] {
@@ -88,8 +88,7 @@ fn every_node_gives_out_ids_of_its_own_and_none_for_transactions() -> TestResult
 }
 
 #[test]
-fn a_batch_sent_again_is_where_it_was_under_a_new_leader_and_after_a_restart_of_all() -> TestResult
-{
+fn retried_batch_keeps_its_offset_after_failover_and_full_restart() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let id = init(&voters, 1, None).id;
     let send = |voters: &Voters, sequence| Producer { voters, id }.send(0, sequence);
@@ -184,7 +183,7 @@ fn a_duplicate_is_answered_no_sooner_than_its_original_is_committed() -> TestRes
 /// Checks that an idle producer can still append after its state has expired on the leader.
 /// Redpanda's issue 22670 describes the failure in which its next batch is rejected.
 #[test]
-fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
+fn idle_producer_continues_after_its_state_expires() -> TestResult {
     const FORGOTTEN_AFTER: Duration = Duration::from_secs(2);
     let expiration = format!("producer.id.expiration.ms={}", FORGOTTEN_AFTER.as_millis());
     let voters = voter().setting(expiration).start()?;
@@ -208,7 +207,7 @@ fn a_producer_that_was_silent_until_it_was_forgotten_goes_on() -> TestResult {
 }
 
 #[test]
-fn no_batch_overtakes_the_first_of_a_new_producer_where_others_were_forgotten() -> TestResult {
+fn first_batch_of_a_new_producer_is_not_overtaken_after_producer_evictions() -> TestResult {
     let voters = voters(3).setting("producer.ids.max=16").start()?;
     for _ in 0..17 {
         let (voters, id) = (&voters, init(&voters, 1, None).id);

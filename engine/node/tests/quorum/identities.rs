@@ -143,7 +143,7 @@ fn fresh_nodes_with_different_voter_lists_refuse_each_other() -> TestResult {
 
 /// Voter 3 has a different topic id, so it cannot join, and both sides log the reason.
 #[test]
-fn node_with_another_topic_id_is_named() -> TestResult {
+fn node_with_another_topic_id_is_reported() -> TestResult {
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
         .format()?;

@@ -46,7 +46,7 @@ fn a_denied_group_does_not_fail_the_other_groups_of_a_request() -> TestResult {
 }
 
 #[test]
-fn an_ipv6_host_comes_back_as_java_spells_it() -> TestResult {
+fn ipv6_acl_host_is_returned_in_java_format() -> TestResult {
     let secured = quorum_with_access_in_log(voters(1))?;
     let mut rule = rules("allow READ topic ::1 bob");
     rule[0].host = "0:0:0:0:0:0:0:1".to_owned();

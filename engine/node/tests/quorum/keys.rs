@@ -25,7 +25,8 @@ fn wait_for_end(voters: &Voters, end: i64) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lost_refusal_behind_255_later_writes_stays_a_refusal_after_a_restart() -> TestResult {
+async fn retry_of_a_refused_write_stays_refused_after_255_later_writes_and_a_restart() -> TestResult
+{
     let (mut voter, network) = relayed(voter().configure()?)?;
     let client = client_of(&voter).await?;
     let taken = client.put("lock", "first").await?;
@@ -121,7 +122,7 @@ async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover()
 }
 
 #[tokio::test]
-async fn write_without_a_majority_is_unknown_and_an_unsent_one_has_failed() -> TestResult {
+async fn write_without_a_majority_has_an_unknown_outcome_and_an_unsent_write_fails() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     let options = ClientOptions {
         deadline: s(3),
@@ -210,7 +211,7 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
 }
 
 #[tokio::test]
-async fn reads_by_key_work_with_a_login_and_need_the_right_to_read() -> TestResult {
+async fn key_reads_work_with_a_login_and_need_read_permission() -> TestResult {
     let (secured, way) = (Secured::start(1)?, Login::Login("SCRAM-SHA-256"));
     let command =
         |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", WAIT_LIMIT));
@@ -318,7 +319,7 @@ async fn write_that_is_under_way_during_a_restore_has_an_unknown_result() -> Tes
 }
 
 #[tokio::test]
-async fn watch_that_slept_through_a_removal_by_age_must_list_again() -> TestResult {
+async fn watch_that_missed_a_retention_removal_must_list_again() -> TestResult {
     let voter = voter().setting(SMALL).start()?;
     set_compact(&voter, "86400000");
     let client = client_of(&voter).await?;

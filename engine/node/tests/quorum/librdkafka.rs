@@ -142,7 +142,7 @@ fn ten_thousand_records_are_committed_and_read_back_exactly_and_in_order() -> Te
 }
 
 #[test]
-fn compressed_batches_are_kept_as_sent_and_offsets_out_of_range_are_said_to_be() -> TestResult {
+fn compressed_batches_are_stored_as_sent_and_out_of_range_offsets_get_an_error() -> TestResult {
     let mut voters = voters(3).start()?;
     let records: Vec<Record> = (0..500).map(record).collect();
     let offsets = produce(&voters.bootstrap(), "snappy", &records);

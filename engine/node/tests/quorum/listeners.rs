@@ -59,7 +59,7 @@ fn partition(response: ApiResponse) -> (i16, i64) {
 }
 
 #[test]
-fn raft_requests_on_a_client_listener_cost_their_sender_the_connection() -> TestResult {
+fn raft_request_on_a_client_listener_closes_the_connection() -> TestResult {
     let voters = voters(1).start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
@@ -183,7 +183,7 @@ fn listening_on(port: u16) -> Vec<String> {
 
 /// Metadata version 0 requests all topics with an empty list, and later versions with null.
 #[test]
-fn metadata_of_no_topics_names_none() -> TestResult {
+fn metadata_request_for_no_topics_returns_none() -> TestResult {
     let voters = voters(1).start()?;
     let leader = voters.leader()?.leader_id;
     let mut client = Stranger::connect(&voters.address(leader));
@@ -208,7 +208,7 @@ fn metadata_of_no_topics_names_none() -> TestResult {
 }
 
 #[test]
-fn metadata_finds_the_topic_by_its_id_beside_an_empty_name() -> TestResult {
+fn metadata_finds_the_topic_by_id_when_the_name_is_empty() -> TestResult {
     let voter = voters(1).start()?;
     let topic = MetadataTopicRequest {
         topic_id: TOPIC_ID,
@@ -285,7 +285,7 @@ fn clients_are_not_sent_to_another_cluster_at_the_address_of_a_voter() -> TestRe
 
 /// A node of another cluster may have the same id as an observer.
 #[test]
-fn introduction_alone_gives_clients_no_address() -> TestResult {
+fn peer_handshake_alone_does_not_advertise_its_address_to_clients() -> TestResult {
     let voters = voters(3).start()?;
     let follower = voters.leader()?.leader_id % 3 + 1;
     let process = PeerProcess {

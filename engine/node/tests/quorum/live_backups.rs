@@ -36,7 +36,7 @@ fn with_file(files: &Files, name: &str, bytes: &[u8]) -> Files {
 }
 
 #[test]
-fn only_a_recovery_opens_a_live_copy_and_nothing_opens_other_damage() -> TestResult {
+fn live_copy_opens_only_through_recovery_and_other_damage_never_opens() -> TestResult {
     let mut nodes = Started::new(1)?;
     nodes.start_new(1, &[]);
     nodes.put("color", "blue");

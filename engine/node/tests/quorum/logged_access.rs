@@ -85,7 +85,7 @@ pub fn rules(text: &str) -> Vec<AclCreation> {
 }
 
 #[test]
-fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult {
+fn access_removal_closes_connections_and_applies_on_a_voter_that_missed_it() -> TestResult {
     let mut secured = Secured::with_access_in_log(3)?;
     secured.voters.stop(3)?;
     let mut open = [log_in(&secured, 1)?, log_in(&secured, 2)?];
@@ -119,7 +119,7 @@ fn removal_ends_connections_and_holds_on_a_voter_that_missed_it() -> TestResult 
 }
 
 #[test]
-fn node_that_has_only_heard_of_the_switch_does_not_go_by_its_files() -> TestResult {
+fn node_ignores_its_security_files_once_it_learns_that_acls_are_in_the_log() -> TestResult {
     let mut secured = Secured::of(voters(2))?;
     secured.voters.append("it has a log\n")?;
     secured.voters.kill_all(&[1, 2])?;
@@ -141,7 +141,7 @@ fn node_that_has_only_heard_of_the_switch_does_not_go_by_its_files() -> TestResu
 }
 
 #[test]
-fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
+fn removing_the_last_acl_does_not_grant_everyone_access() -> TestResult {
     let mut secured = Secured::format(voters(1))?;
     (secured.voters).set(1, "allow.everyone.if.no.acl.found=true")?;
     secured.voters.start_all()?;
@@ -167,7 +167,7 @@ fn removal_of_the_last_rule_does_not_open_the_log() -> TestResult {
 }
 
 #[test]
-fn followers_show_a_change_when_it_is_acknowledged_among_many_others() -> TestResult {
+fn followers_show_an_acl_change_once_acknowledged_despite_concurrent_changes() -> TestResult {
     let secured = Secured::with_access_in_log(3)?;
     let epoch = secured.voters.leader()?.leader_epoch;
     let port = secured.voters.port(secured.voters.leader()?.leader_id);
@@ -224,7 +224,7 @@ fn failover_ends_no_connection_and_a_lost_quorum_ends_all() -> TestResult {
 }
 
 #[test]
-fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResult {
+fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestResult {
     let mut secured =
         quorum_with_access_in_log(voters(1).setting("allow.everyone.if.no.acl.found=false"))?;
     command(&secured, &["acl", "add", "allow READ topic * hidden"], "").expect_success();
@@ -284,7 +284,7 @@ fn reader_of_the_topic_sees_no_secret_and_its_backup_opens_nothing() -> TestResu
 }
 
 #[test]
-fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> TestResult {
+fn acl_import_refuses_differing_files_or_locking_out_a_node() -> TestResult {
     let mut secured = Secured::format(voters(2).detection(FailureDetection::Fixed))?;
     let write = |secured: &Secured, id: i32, rules: &str| -> TestResult {
         Ok(fs::write(
@@ -383,7 +383,7 @@ fn switch_refuses_files_that_differ_and_a_node_that_would_lose_its_right() -> Te
 }
 
 #[test]
-fn rules_for_groups_limit_the_users_that_they_name() -> TestResult {
+fn consumer_group_acls_restrict_the_users_that_they_name() -> TestResult {
     let secured = quorum_with_access_in_log(voters(1))?;
     let mut client = log_in(&secured, 1)?;
     let mut is_denied = |group: &str| {
@@ -432,7 +432,7 @@ fn ticks_of_lists(process: impl Display) -> u64 {
 }
 
 #[test]
-fn full_tables_take_no_more_and_reach_a_new_disk_in_a_snapshot() -> TestResult {
+fn full_access_tables_refuse_entries_and_replicate_to_a_new_disk_by_snapshot() -> TestResult {
     let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed).setting(SMALL))?;
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let read = |name: &str| fs::read_to_string(secured.voters.data_dir(1).join(name));
@@ -502,7 +502,7 @@ impl Drop for EndOfLoad<'_> {
 }
 
 #[test]
-fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> TestResult {
+fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() -> TestResult {
     let mut secured = Secured::of(voters_running(release(THIRD)))?;
     let stranger = secured.settings(SCRAM).replace(PASSWORD, "wrong");
     fs::write(secured.file("stranger"), stranger)?;
@@ -577,7 +577,7 @@ fn secured_quorum_of_the_third_release_upgrades_and_switches_under_load() -> Tes
 }
 
 #[test]
-fn new_quorum_of_start_takes_its_files_and_a_new_disk_needs_none() -> TestResult {
+fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResult {
     let (mut nodes, dir) = (Started::new(3)?, scratch_dir());
     let path = |name: &str| dir.path().join(name).display().to_string();
     let login = |user: &str, password: &str| {

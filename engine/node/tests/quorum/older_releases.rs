@@ -86,12 +86,12 @@ fn rolling_upgrade_under_load(commit: &str) -> TestResult {
 }
 
 #[test]
-fn first_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
+fn first_release_upgrades_under_load_and_gets_a_history_id() -> TestResult {
     rolling_upgrade_under_load(FIRST)
 }
 
 #[test]
-fn second_release_is_upgraded_under_load_and_gets_a_history() -> TestResult {
+fn second_release_upgrades_under_load_and_gets_a_history_id() -> TestResult {
     rolling_upgrade_under_load(SECOND)
 }
 
@@ -101,7 +101,7 @@ fn third_release_is_upgraded_under_load() -> TestResult {
 }
 
 #[test]
-fn secured_fourth_release_is_upgraded_under_load_and_goes_back() -> TestResult {
+fn secured_fourth_release_is_upgraded_under_load_and_downgrades() -> TestResult {
     secured_upgrade_and_downgrade(FOURTH)
 }
 
@@ -130,8 +130,7 @@ pub fn secured_upgrade_and_downgrade(commit: &str) -> TestResult {
 }
 
 #[test]
-fn secured_embedded_nodes_of_the_fourth_release_are_upgraded_under_load_and_go_back() -> TestResult
-{
+fn secured_embedded_nodes_of_the_fourth_release_upgrade_under_load_and_downgrade() -> TestResult {
     embedded_upgrade_and_downgrade(FOURTH)
 }
 
@@ -209,7 +208,7 @@ fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() 
 }
 
 #[test]
-fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
+fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult {
     let (first, second, new) = (release(FIRST), release(SECOND), Path::new(QUORATE));
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
@@ -253,7 +252,7 @@ fn voters_move_into_the_log_only_when_none_can_go_back() -> TestResult {
 }
 
 #[test]
-fn older_releases_follow_a_log_with_members_and_end_the_memberships_when_they_lead() -> TestResult {
+fn older_releases_replicate_group_members_and_drop_them_when_leading() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     switch(&mut voters, 2, &release(FIRST))?;
     switch(&mut voters, 3, &release(SECOND))?;
@@ -339,7 +338,7 @@ fn assert_kept(voters: &mut Voters, records: usize) -> TestResult {
 }
 
 #[test]
-fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
+fn restored_voter_does_not_erase_voters_without_a_history_id() -> TestResult {
     let (mut voters, dir) = (older_quorum()?, scratch_dir());
     let backup = dir.path().join("backup").display().to_string();
     voters.append("kept\n")?;
@@ -350,7 +349,7 @@ fn restored_voter_erases_no_voters_without_an_id() -> TestResult {
 }
 
 #[test]
-fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
+fn new_initial_voter_does_not_merge_with_a_compacted_log_without_a_history_id() -> TestResult {
     let mut voters = older_quorum()?;
     run_client(
         &voters,
@@ -368,12 +367,12 @@ fn new_first_voter_mixes_with_no_compacted_log_without_an_id() -> TestResult {
 }
 
 #[test]
-fn emptied_voter_elects_no_lagging_one_that_knew_it_under_the_first_release() -> TestResult {
+fn wiped_voter_does_not_elect_a_lagging_voter_that_knew_it_in_the_first_release() -> TestResult {
     emptied_voter_elects_nobody(&release(FIRST), Path::new(QUORATE))
 }
 
 #[test]
-fn emptied_voter_that_runs_the_first_release_elects_no_lagging_one() -> TestResult {
+fn wiped_voter_that_runs_the_first_release_elects_no_lagging_one() -> TestResult {
     emptied_voter_elects_nobody(Path::new(QUORATE), &release(FIRST))
 }
 
@@ -411,7 +410,7 @@ fn emptied_voter_elects_nobody(before: &Path, after: &Path) -> TestResult {
 }
 
 #[test]
-fn only_intact_voter_of_an_older_release_keeps_its_log_beside_two_emptied_ones() -> TestResult {
+fn last_intact_voter_of_an_older_release_keeps_its_log_despite_two_wiped_voters() -> TestResult {
     let mut voters = voters_running(release(FIRST)).start()?;
     voters.append(&"kept\n".repeat(60))?;
     voters.wait_until_caught_up(3)?;
@@ -456,7 +455,7 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
 }
 
 #[test]
-fn conditions_begin_only_when_no_voter_can_ignore_them() -> TestResult {
+fn conditional_writes_are_enabled_only_when_every_voter_supports_them() -> TestResult {
     let (old, new) = (release(SECOND), Path::new(QUORATE));
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     switch(&mut voters, 2, &old)?;

@@ -61,7 +61,7 @@ fn change_over(lines: &str, check: impl Fn(&Voters) -> TestResult) -> TestResult
 }
 
 #[test]
-fn voters_change_over_to_split_loops_under_load_and_lose_nothing() -> TestResult {
+fn voters_switch_to_split_loops_under_load_and_lose_nothing() -> TestResult {
     change_over(SPLIT, |voters| {
         for id in 1..=3 {
             let threads = threads(voters.process(id).expect("it runs"));
@@ -73,7 +73,7 @@ fn voters_change_over_to_split_loops_under_load_and_lose_nothing() -> TestResult
 }
 
 #[test]
-fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> TestResult {
+fn voters_switch_to_pipelined_fetches_under_load_and_lose_nothing() -> TestResult {
     change_over("fetch.pipeline.depth=4", |voters| {
         wait_for("both followers pipeline their fetches", || {
             let mut followers = voters.others(voters.try_leader()?.leader_id).into_iter();
@@ -84,7 +84,7 @@ fn voters_change_over_to_pipelined_fetches_under_load_and_lose_nothing() -> Test
 }
 
 #[test]
-fn distant_follower_pipelines_its_fetches_by_itself() -> TestResult {
+fn distant_follower_enables_fetch_pipelining_automatically() -> TestResult {
     let mut voters = voters(3).network(Network::default()).configure()?;
     // Voters behind a simulated network have no admin listener by default.
     let admin = format!("127.0.0.1:{}", voters.free_port(0));
@@ -166,7 +166,7 @@ fn threads_on(voter: &Voters, cpu: usize) -> Result<Vec<Thread>, Box<dyn Error>>
 }
 
 #[test]
-fn a_loop_that_loses_its_cpu_is_a_problem_until_the_cpu_is_given_back() -> TestResult {
+fn loss_of_a_pinned_cpu_is_reported_until_it_is_restored() -> TestResult {
     let all = sched_getaffinity(None)?;
     assert!(all.count() > 1, "this test needs two CPUs");
     let cpu = rustix::thread::sched_getcpu();

@@ -22,7 +22,7 @@ fn described_problem(voters: &Voters, id: i64) -> Option<Value> {
 /// Voters 1 to 3 run, nothing listens at the address of voter 4, and the host name of voter 5 does
 /// not resolve. That name has an empty label, so the resolver refuses it without a DNS query.
 #[test]
-fn a_voter_that_cannot_be_reached_or_resolved_is_named_until_it_is_there() -> TestResult {
+fn unreachable_or_unresolvable_voter_is_reported_until_it_is_reachable() -> TestResult {
     let mut voters = fixed_voters(4)
         .detection(FailureDetection::Fixed)
         .format()?;
@@ -179,7 +179,7 @@ fn commands_without_a_leader_say_what_they_wait_for_and_what_each_address_answer
 }
 
 #[test]
-fn a_lost_majority_is_named_first_but_the_loss_of_one_voter_is_not() -> TestResult {
+fn lost_majority_is_reported_first_but_one_lost_voter_is_not() -> TestResult {
     let mut voters = fault_voters(3).start()?;
     let first = voters.leader()?.leader_id;
     voters.kill(first)?;

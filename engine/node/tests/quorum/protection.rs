@@ -100,7 +100,7 @@ impl AuthorizedNodes {
 }
 
 #[test]
-fn a_node_becomes_a_voter_only_after_the_voters_that_stay_have_its_right() -> TestResult {
+fn node_is_promoted_only_after_the_remaining_voters_have_its_acl() -> TestResult {
     let mut quorum = AuthorizedNodes::start(3)?;
     quorum.nodes.stop(3);
     quorum.add_node(4)?;
@@ -165,7 +165,7 @@ fn one_of_two_dead_voters_is_replaced_in_a_quorum_of_five() -> TestResult {
 }
 
 #[test]
-fn the_directory_and_the_log_each_keep_a_node_without_its_settings_from_starting() -> TestResult {
+fn directory_and_log_each_prevent_a_start_without_the_security_settings() -> TestResult {
     let AuthorizedNodes {
         mut nodes,
         files: _files,
@@ -227,7 +227,7 @@ fn a_node_without_logins_neither_joins_nor_reopens_a_log_with_users() -> TestRes
 }
 
 #[test]
-fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
+fn restored_node_enforces_access_control_before_its_records_arrive() -> TestResult {
     let mut quorum = AuthorizedNodes::start(1)?;
     quorum.nodes.put("color", "blue");
     let backup = quorum.files.path().join("backup").display().to_string();
@@ -268,7 +268,7 @@ fn a_restore_is_protected_before_its_records_arrive() -> TestResult {
 }
 
 #[test]
-fn a_deny_rule_that_the_log_has_not_taken_stays_a_problem() -> TestResult {
+fn deny_rule_missing_from_the_log_is_reported_as_a_problem() -> TestResult {
     let mut quorum = AuthorizedNodes::start(3)?;
     quorum.nodes.kill(3);
     fs::remove_dir_all(quorum.nodes.dir(3))?;
@@ -314,7 +314,7 @@ fn with_certificates() -> TestResult<(Started, TempDir, String)> {
 }
 
 #[test]
-fn a_log_that_only_certificates_protect_does_not_open_on_either_listener() -> TestResult {
+fn log_protected_only_by_certificates_refuses_an_unsecured_client_or_peer_listener() -> TestResult {
     let (mut nodes, _files, config) = with_certificates()?;
     nodes.kill(1);
     assert_refused(
@@ -385,8 +385,7 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
 }
 
 #[test]
-fn a_new_node_that_admits_anyone_stops_and_remembers_the_certificates_of_its_quorum() -> TestResult
-{
+fn new_unauthenticated_node_stops_and_records_that_its_quorum_needs_certificates() -> TestResult {
     let (nodes, _files, config) = with_certificates()?;
     for (id, listener) in [(2, "client"), (3, "controller")] {
         let (leader, own) = (nodes.peer(1), nodes.peer(id));
@@ -474,7 +473,7 @@ fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() 
 }
 
 #[test]
-fn a_node_without_tls_names_the_peer_that_it_cannot_understand() -> TestResult {
+fn node_without_tls_reports_a_peer_that_uses_tls() -> TestResult {
     let (mut nodes, _files, _) = with_certificates()?;
     let (leader, own) = (nodes.peer(1), nodes.peer(2));
     nodes.start_with(2, &["--join", &leader, "--listen-peers", &own]);

@@ -31,7 +31,7 @@ fn voter_ids(voters: &Voters) -> TestResult<Vec<NodeId>> {
 }
 
 #[test]
-fn change_just_after_a_voter_hangs_leaves_a_quorum_that_commits() -> TestResult {
+fn reassignment_just_after_a_voter_hangs_leaves_a_working_quorum() -> TestResult {
     let voters = caught_up(voters(3).detection(FailureDetection::Fixed))?;
     let leader = voters.leader()?.leader_id;
     let [live, hung] = voters.others(leader)[..] else {

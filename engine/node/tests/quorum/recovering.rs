@@ -80,7 +80,7 @@ fn format_again(voters: &Voters, id: i32) -> TestResult {
 }
 
 #[test]
-fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
+fn second_recovery_with_more_directories_picks_the_longest_original_log() -> TestResult {
     let mut voters = voters(3).start()?;
     leave_2_behind(&mut voters)?;
     let before = contents(&voters.log_dir(2));
@@ -128,7 +128,7 @@ fn second_run_with_more_directories_picks_the_longest_real_log() -> TestResult {
 }
 
 #[test]
-fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
+fn second_recovery_keeps_group_offsets_committed_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
     voters.append(&lines("early", 10))?;
     for offset in [3, 7] {
@@ -146,7 +146,7 @@ fn second_run_keeps_what_a_group_committed_after_the_first() -> TestResult {
 }
 
 #[test]
-fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
+fn second_recovery_keeps_a_cleanup_policy_set_after_the_first() -> TestResult {
     let mut voters = voter().start()?;
     run_client(&voters, &["quorum", "policy", "--set", "conditions=off"]);
     for policy in ["delete", "keep"] {
@@ -162,7 +162,7 @@ fn second_run_keeps_a_policy_that_was_set_after_the_first() -> TestResult {
 }
 
 #[test]
-fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
+fn reformatted_directory_does_not_prove_a_recovery_lossless() -> TestResult {
     for is_logged in [false, true] {
         let mut voters = fixed_voters(3).cluster_id("ours").start()?;
         if is_logged {
@@ -182,7 +182,7 @@ fn directory_that_was_formatted_again_proves_nothing() -> TestResult {
 }
 
 #[test]
-fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
+fn longer_log_that_lacks_committed_records_does_not_prove_a_recovery_lossless() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     upgrade(&voters);
     voters.append(&lines("early", 10))?;
@@ -225,7 +225,7 @@ fn longer_log_that_lacks_committed_records_proves_nothing() -> TestResult {
 }
 
 #[test]
-fn half_of_the_voters_prove_nothing_because_they_may_have_been_removed() -> TestResult {
+fn half_of_the_voters_do_not_prove_a_recovery_lossless() -> TestResult {
     let mut voters = voters(2).start()?;
     voters.append("one\n")?;
     voters.stop_all()?;
@@ -298,7 +298,7 @@ fn compacted_log_keeps_its_records_and_its_policy() -> TestResult {
 }
 
 #[test]
-fn sound_log_is_taken_in_place_of_an_equal_damaged_one() -> TestResult {
+fn recovery_prefers_an_intact_log_to_an_equally_long_damaged_one() -> TestResult {
     let small = "internal.metadata.log.segment.bytes=65536";
     let mut voters = voters(3).setting(small).start()?;
     for _ in 0..8 {
@@ -346,7 +346,7 @@ fn running_bootstrap_server_stops_a_recovery() -> TestResult {
 }
 
 #[test]
-fn voter_without_its_list_of_disks_is_not_elected_by_an_emptied_voter() -> TestResult {
+fn voter_that_lost_its_voter_identity_table_is_not_elected_by_a_wiped_voter() -> TestResult {
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
         .cluster_id("ours")
@@ -398,7 +398,7 @@ const SMALL_FILES: [&str; 8] = [
 ];
 
 #[test]
-fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
+fn sole_voter_is_recoverable_with_any_state_file_empty() -> TestResult {
     for name in SMALL_FILES {
         assert_recovers(name, |file| fs::write(file, ""))?;
     }
@@ -406,7 +406,7 @@ fn no_empty_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
 }
 
 #[test]
-fn no_missing_small_file_locks_the_records_of_an_only_voter_away() -> TestResult {
+fn sole_voter_is_recoverable_with_any_state_file_missing() -> TestResult {
     for name in SMALL_FILES {
         assert_recovers(name, |file| match file.exists() {
             true => fs::remove_file(file),
@@ -417,7 +417,7 @@ fn no_missing_small_file_locks_the_records_of_an_only_voter_away() -> TestResult
 }
 
 #[test]
-fn a_changed_log_id_does_not_lock_the_records_of_an_only_voter_away() -> TestResult {
+fn sole_voter_is_recoverable_with_a_changed_log_id() -> TestResult {
     let other = encode_log_identity(LogIdentity([7; 16]));
     assert_recovers("quorate-log", |file| fs::write(file, &other))
 }

@@ -14,12 +14,13 @@ use std::path::Path;
 const KEYS: usize = 40;
 
 #[test]
-fn secured_last_release_is_upgraded_under_load_and_goes_back() -> TestResult {
+fn secured_last_release_is_upgraded_under_load_and_downgrades() -> TestResult {
     secured_upgrade_and_downgrade(FIFTH)
 }
 
 #[test]
-fn secured_embedded_nodes_of_the_last_release_are_upgraded_under_load_and_go_back() -> TestResult {
+fn secured_embedded_nodes_of_the_last_release_are_upgraded_under_load_and_downgrade() -> TestResult
+{
     embedded_upgrade_and_downgrade(FIFTH)
 }
 
@@ -58,7 +59,7 @@ fn store_directory(commit: &str, archive: &Path) -> TestResult {
 }
 
 #[test]
-fn stored_directory_of_each_earlier_release_opens_whole_and_takes_writes() -> TestResult {
+fn stored_directory_of_each_earlier_release_opens_intact_and_accepts_writes() -> TestResult {
     for commit in [FIRST, SECOND, THIRD, FOURTH] {
         let name = format!("tests/quorum/stored/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);

@@ -131,7 +131,7 @@ fn with_long_lease() -> TestResult<Voters> {
 }
 
 #[test]
-fn replaced_leader_reports_nothing_old_within_its_lease() -> TestResult {
+fn deposed_leader_returns_no_stale_data_within_its_lease() -> TestResult {
     let voters = with_long_lease()?;
     let old = voters.leader()?;
     let port = voters.port(old.leader_id);
@@ -210,7 +210,7 @@ fn idle_leader_reports_the_latest_offset_while_one_follower_hangs() -> TestResul
 }
 
 #[test]
-fn change_of_rules_trusts_no_list_of_an_unconfirmed_leader() -> TestResult {
+fn acl_change_does_not_trust_the_node_list_of_an_unconfirmed_leader() -> TestResult {
     let mut secured = Secured::of(
         voters(2)
             .detection(FailureDetection::Fixed)

@@ -216,7 +216,7 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 }
 
 #[test]
-fn fixed_voters_keep_the_policy_of_their_backup() -> TestResult {
+fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
     let (mut voters, dir) = (
         fixed_voters(3)
             .detection(FailureDetection::Fixed)
@@ -312,7 +312,7 @@ fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> 
 }
 
 #[test]
-fn changes_of_the_policy_at_once_all_count() -> TestResult {
+fn concurrent_policy_changes_all_take_effect() -> TestResult {
     let voters = voters(3).start()?;
     let names = ["retention.ms", "retention.bytes", "delete.retention.ms"];
     for round in 0..30 {
@@ -378,7 +378,7 @@ fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
 }
 
 #[test]
-fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() -> TestResult {
+fn backup_and_checkpoint_complete_although_their_last_records_are_compacted() -> TestResult {
     let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
     let (to, backup) = (dir.path().to_string_lossy(), dir.path().join("backup"));
     let backup = backup.to_string_lossy();
@@ -409,7 +409,7 @@ fn backup_and_checkpoint_end_although_their_last_records_are_compacted_away() ->
 }
 
 #[test]
-fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
+fn backup_fails_if_tombstone_retention_is_shortened_while_it_runs() -> TestResult {
     let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
     let backup = dir.path().join("backup");
     put(&voters, "deleted", Some(b"value"))?;
@@ -432,7 +432,7 @@ fn backup_fails_if_deletions_expire_sooner_than_at_its_start() -> TestResult {
 }
 
 #[test]
-fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult {
+fn backup_of_a_restored_quorum_without_new_records_keeps_the_offset_gap() -> TestResult {
     let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     voters.append(&lines("saved", 10))?;
     let mut starts = Vec::new();
@@ -447,7 +447,7 @@ fn backup_of_a_restored_quorum_without_new_records_keeps_the_gap() -> TestResult
 }
 
 #[test]
-fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestResult {
+fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -> TestResult {
     let (voters, dir) = (voter().start()?, scratch_dir());
     let [file, link, lock] = ["file", "link", "file.lock"].map(|name| dir.path().join(name));
     fs::write(&file, "old")?;
@@ -472,7 +472,7 @@ fn save_follows_a_link_and_keeps_off_a_file_that_another_save_writes() -> TestRe
 
 /// The configuration file that `quorate start` writes for other commands has no security settings.
 #[test]
-fn restored_node_is_locked_without_its_rules_although_format_saw_no_authorizer() -> TestResult {
+fn restored_node_without_its_acls_is_locked_even_if_formatted_without_authorizer() -> TestResult {
     let (mut voter, dir) = (fixed_voter().start()?, scratch_dir());
     voter.append("secret\n")?;
     let backup = dir.path().join("backup").display().to_string();

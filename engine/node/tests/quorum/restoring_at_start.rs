@@ -63,7 +63,7 @@ fn promote(nodes: &Started, observers: &[u16]) {
 }
 
 #[test]
-fn only_equal_backups_on_all_voters_restore_and_later_starts_ignore_the_file() -> TestResult {
+fn restore_needs_the_same_backup_on_all_voters_and_later_starts_ignore_it() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     let other = save(&nodes, "other");
     wipe(&mut nodes, &ALL);
@@ -93,7 +93,7 @@ fn only_equal_backups_on_all_voters_restore_and_later_starts_ignore_the_file() -
 }
 
 #[test]
-fn one_wiped_voter_observes_whether_or_not_it_reaches_the_others_at_its_start() -> TestResult {
+fn one_wiped_voter_becomes_an_observer_whether_or_not_it_reaches_the_others() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     wipe(&mut nodes, &[3]);
     start_from(&mut nodes, &[3], &backup);
@@ -226,7 +226,7 @@ fn a_log_that_is_moved_back_after_a_failed_restore_is_not_deleted() -> TestResul
 }
 
 #[test]
-fn a_second_restore_names_a_forgotten_log_and_completes_once_that_is_gone() -> TestResult {
+fn second_restore_reports_a_leftover_log_and_completes_once_it_is_removed() -> TestResult {
     let (mut nodes, backup) = quorum_with_backup()?;
     wipe(&mut nodes, &ALL);
     start_from(&mut nodes, &ALL, &backup);

@@ -24,7 +24,7 @@ fn snapshots(voters: &Voters, id: i32) -> TestResult<usize> {
 }
 
 #[test]
-fn later_restore_gives_out_no_number_of_an_earlier_one() -> TestResult {
+fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
     for count in [1, 3] {
         let (mut voters, dir) = (
             fixed_voters(count)
@@ -56,7 +56,7 @@ fn later_restore_gives_out_no_number_of_an_earlier_one() -> TestResult {
 }
 
 #[test]
-fn voter_that_comes_late_takes_the_gap_of_its_quorum() -> TestResult {
+fn late_voter_adopts_the_offset_gap_of_its_quorum() -> TestResult {
     let (mut voters, dir) = (
         fixed_voters(3).detection(FailureDetection::Fixed).start()?,
         scratch_dir(),
@@ -91,7 +91,7 @@ fn voter_that_comes_late_takes_the_gap_of_its_quorum() -> TestResult {
 }
 
 #[test]
-fn explicit_gap_keeps_its_numbers() -> TestResult {
+fn explicit_offset_gap_gives_a_fixed_start_offset_and_epoch() -> TestResult {
     let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;
@@ -109,7 +109,7 @@ fn explicit_gap_keeps_its_numbers() -> TestResult {
 }
 
 #[test]
-fn spare_takes_its_gap_at_its_first_start() -> TestResult {
+fn standby_restored_directory_chooses_its_offset_gap_at_its_first_start() -> TestResult {
     let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
     let (backup, spare) = (
         dir.path().join("backup"),

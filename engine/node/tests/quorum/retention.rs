@@ -121,7 +121,7 @@ fn quiet_log_compacts_and_keeps_only_its_last_tombstone() -> TestResult {
 }
 
 #[test]
-fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
+fn tail_ends_with_the_correct_state_when_compaction_overtakes_it() -> TestResult {
     let voters = quorum_with(
         voters(3),
         ["cleanup.policy=compact", "delete.retention.ms=600000"],
@@ -156,7 +156,7 @@ fn tail_ends_with_a_true_state_when_compaction_overtakes_it() -> TestResult {
 }
 
 #[test]
-fn policy_that_no_majority_has_is_neither_confirmed_nor_shown() -> TestResult {
+fn uncommitted_policy_is_neither_confirmed_nor_shown() -> TestResult {
     let mut voters = quorum_with(
         fault_voters(3),
         ["cleanup.policy=delete", "retention.ms=3600000"],
@@ -185,7 +185,7 @@ fn retention_is_raised_although_the_last_leader_is_dead() -> TestResult {
 }
 
 #[test]
-fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
+fn removed_dead_voter_does_not_delay_a_policy_change() -> TestResult {
     let mut voters = quorum_with(
         fault_voters(3),
         ["cleanup.policy=keep", "retention.ms=600000"],
@@ -206,7 +206,7 @@ fn dead_voter_that_was_removed_delays_no_policy() -> TestResult {
 }
 
 #[test]
-fn misspelt_setting_is_named_with_the_right_ones() -> TestResult {
+fn misspelt_setting_error_lists_the_valid_settings() -> TestResult {
     let voters = voters(1).start()?;
     let set = voters.client(&["quorum", "policy", "--set", "retention.m=5"]);
     let words = ["retention.m cannot be set", "retention.ms"];

@@ -40,7 +40,7 @@ fn address(text: &str) -> (String, u16) {
 }
 
 #[test]
-fn clients_of_every_kind_pass_a_leader_kill() -> TestResult {
+fn clients_of_every_auth_method_survive_a_leader_kill() -> TestResult {
     let mut secured = Secured::of(fault_voters(3))?;
     let acked = AtomicUsize::new(0);
     let clients = AUTH_METHODS.map(|way| (way, secured.bootstrap(way), secured.security(way)));
@@ -117,7 +117,7 @@ fn linger(address: &str, bytes: &[u8]) -> Duration {
 }
 
 #[test]
-fn who_is_refused_learns_why_and_nobody_else_notices() -> TestResult {
+fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResult {
     let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
     let load = Load::start(&secured.voters.bootstrap(), 1);
     let first = |way| secured.voters.listener(1, way);
@@ -287,7 +287,7 @@ fn certificates_and_users_change_without_a_restart() -> TestResult {
 }
 
 #[test]
-fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestResult {
+fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> TestResult {
     // A new leader waits for a fetch timeout before it changes the rules in the files.
     let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed))?;
     for id in 1..=3 {
@@ -373,7 +373,7 @@ fn client_without_rights_gets_addresses_but_no_topic_and_no_records() -> TestRes
 }
 
 #[test]
-fn rules_that_stop_a_voter_are_refused() -> TestResult {
+fn acls_that_would_lock_out_a_voter_are_refused() -> TestResult {
     const RULE: &str = "allow CLUSTER_ACTION cluster * User:two\n";
     let mut secured = Secured::of(voters(3).detection(FailureDetection::Fixed))?;
     let mut certs = Command::new(QUORATE);
@@ -514,7 +514,7 @@ fn controller_listeners_become_encrypted_node_by_node() -> TestResult {
 }
 
 #[test]
-fn failed_handshake_with_one_bootstrap_server_ends_no_command() -> TestResult {
+fn command_survives_a_failed_handshake_with_one_bootstrap_server() -> TestResult {
     let secured = Secured::start(1)?;
     let broken = std::net::TcpListener::bind("127.0.0.1:0")?;
     let servers = format!("{},{}", broken.local_addr()?, secured.bootstrap(SCRAM));
@@ -533,7 +533,7 @@ fn failed_handshake_with_one_bootstrap_server_ends_no_command() -> TestResult {
 }
 
 #[test]
-fn follower_that_lacks_a_rule_or_a_user_ends_no_command() -> TestResult {
+fn command_survives_a_follower_that_lacks_an_acl_or_a_user() -> TestResult {
     let mut secured = Secured::start(3)?;
     let leader = secured.voters.leader()?.leader_id;
     let follower = leader % 3 + 1;
@@ -555,7 +555,7 @@ fn follower_that_lacks_a_rule_or_a_user_ends_no_command() -> TestResult {
 }
 
 #[tokio::test]
-async fn denied_retry_leaves_the_result_of_an_append_open() -> TestResult {
+async fn denied_retry_leaves_the_outcome_of_an_append_unknown() -> TestResult {
     let mut secured = Secured::start(1)?;
     let bootstrap = [address(&secured.bootstrap(SCRAM))];
     let client = Client::builder(&bootstrap, ListenerKind::Client);

@@ -24,7 +24,7 @@ fn quorum() -> TestResult<Voters> {
 
 /// The client's timeouts are longer than the test, so they cannot cause the failover.
 #[tokio::test(flavor = "multi_thread")]
-async fn each_kind_of_call_follows_to_the_successor() -> TestResult {
+async fn each_kind_of_call_fails_over_to_the_new_leader() -> TestResult {
     let voters = quorum()?;
     let options = ClientOptions {
         deadline: s(600),
@@ -88,7 +88,7 @@ fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
 }
 
 #[test]
-fn librdkafka_and_commands_leave_a_leader_that_only_clients_reach() -> TestResult {
+fn librdkafka_and_the_cli_abandon_a_leader_isolated_from_its_peers() -> TestResult {
     let voters = quorum()?;
     let leader = voters.leader()?.leader_id;
     // Clients learn of a voter once the leader knows its client listener.

@@ -29,7 +29,7 @@ fn write(client: &mut RawClient, key: usize, value: Option<&[u8]>) -> i16 {
 }
 
 #[test]
-fn compacted_log_stays_below_its_size_limit_and_takes_tombstones_at_it() -> TestResult {
+fn compacted_log_stays_below_its_size_limit_and_accepts_tombstones_when_full() -> TestResult {
     // The segment size and the snapshot interval are both larger than the limit.
     let node = compacted_node("log.max.bytes=2000000")?;
     let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
@@ -115,7 +115,7 @@ fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
 }
 
 #[test]
-fn batch_that_passes_the_size_limit_can_be_deleted() -> TestResult {
+fn batch_that_crosses_the_log_size_limit_can_be_deleted() -> TestResult {
     let node = compacted_node("log.max.bytes=500000")?;
     let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
     assert_eq!(write(&mut client, 0, Some(&vec![7; 900_000])), 0);

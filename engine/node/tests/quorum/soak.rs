@@ -153,7 +153,7 @@ fn replace(voters: &mut Voters) -> TestResult {
 }
 
 #[test]
-fn disks_hold_little_more_than_the_state_and_every_reader_ends_with_it() -> TestResult {
+fn disk_usage_stays_near_the_state_size_and_all_readers_converge() -> TestResult {
     let updates = std::env::var("UPDATES");
     let updates = updates.map_or(UPDATES, |count| count.parse().expect("a number"));
     let mut voters = fault_voters(3)

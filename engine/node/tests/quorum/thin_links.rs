@@ -29,7 +29,7 @@ fn client(voters: &Voters, id: i32) -> TestResult<RawClient> {
 }
 
 #[test]
-fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult {
+fn large_batch_commits_over_low_bandwidth_links_without_an_election() -> TestResult {
     let voters = voters(3)
         .detection(FailureDetection::Fixed)
         .network(Network::default())
@@ -51,7 +51,7 @@ fn large_batch_is_committed_over_thin_links_without_an_election() -> TestResult 
 }
 
 #[test]
-fn leader_on_a_link_below_the_stated_rate_is_replaced() -> TestResult {
+fn leader_on_a_link_below_the_minimum_bandwidth_is_replaced() -> TestResult {
     let voters = voters(3)
         .detection(FailureDetection::Fixed)
         .network(Network::default())

@@ -45,7 +45,7 @@ pub fn ensure_leader(voters: &Voters, id: i32) {
 }
 
 #[test]
-fn the_named_voter_leads_and_no_producer_sees_a_failure() -> TestResult {
+fn transfer_elects_the_requested_voter_without_producer_errors() -> TestResult {
     let mut voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();
     let load = Load::start(&bootstrap, 3);
@@ -232,7 +232,7 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
 }
 
 #[tokio::test]
-async fn former_leader_passes_no_confirmation() -> TestResult {
+async fn confirm_leader_finds_the_new_leader_after_a_transfer() -> TestResult {
     let voters = voters(3).start()?;
     let mut client = crate::common::keys::client_with(&voters, Default::default()).await?;
     client.switch_to_controllers().await?;

@@ -243,7 +243,7 @@ fn change_that_no_majority_confirms_times_out() -> TestResult {
 
 /// Each refusal must name a remedy and leave the log unchanged.
 #[test]
-fn wrong_targets_are_refused_with_what_to_do() -> TestResult {
+fn invalid_reassignment_targets_are_refused_with_advice() -> TestResult {
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     let refused = |voters: &Voters, arguments: &[&str]| {
         let finished = run(voters.client(arguments), "", WAIT_LIMIT);

@@ -172,7 +172,7 @@ fn needs(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn dependencies_point_one_way() {
+fn crate_dependencies_follow_the_layer_order() {
     for (at, (_, name)) in PACKAGES.iter().enumerate() {
         for needed in needs(name) {
             let is_above = PACKAGES[..at].iter().any(|(_, above)| *above == needed);
@@ -220,7 +220,7 @@ fn the_etcd_server_uses_only_the_public_api_of_the_engine() {
 /// An application that embeds a node must keep control of its signal handlers, panic hook, logger
 /// and resource limits.
 #[test]
-fn the_engine_touches_nothing_that_belongs_to_the_process() {
+fn engine_does_not_change_process_wide_state() {
     for (path, text) in files("rs")
         .iter()
         .filter(|(path, _)| path.starts_with("engine/embed"))
@@ -241,7 +241,7 @@ fn the_engine_touches_nothing_that_belongs_to_the_process() {
 }
 
 #[test]
-fn parts_of_a_package_use_only_parts_to_their_right() {
+fn modules_import_only_from_lower_layers() {
     let mut faults = Vec::new();
     for (dir, parts) in PARTS {
         let place = |module: &[String]| {
@@ -267,7 +267,7 @@ fn parts_of_a_package_use_only_parts_to_their_right() {
 }
 
 #[test]
-fn no_files_of_a_package_use_each_other() {
+fn modules_have_no_import_cycles() {
     for (dir, _) in PACKAGES.iter().filter(|(dir, _)| !CIRCLES.contains(dir)) {
         let found = circle(&imports(&root().join(dir).join("src")));
         assert_eq!(found, None, "{dir}: each of these uses the next");
@@ -275,7 +275,7 @@ fn no_files_of_a_package_use_each_other() {
 }
 
 #[test]
-fn files_are_short_and_few_lie_beside_each_other() {
+fn file_length_and_top_level_file_count_stay_within_limits() {
     let mut faults = Vec::new();
     let mut tops = BTreeMap::<PathBuf, usize>::new();
     for (path, text) in files("rs") {
@@ -306,7 +306,7 @@ fn files_are_short_and_few_lie_beside_each_other() {
 
 /// The replica must not do its own I/O, because the simulator runs it with virtual time and disks.
 #[test]
-fn a_member_of_the_quorum_touches_no_thread_file_socket_or_ring() {
+fn replica_crate_uses_no_thread_file_socket_or_ring() {
     for (path, text) in files("rs") {
         if !path.starts_with("engine/replica/src") || path.ends_with("released.rs") {
             continue;
@@ -363,7 +363,7 @@ fn the_protocol_core_depends_on_nothing() {
 /// The `mutants` feature compiles deliberate bugs into the Raft core, so a standalone build of the
 /// node must not enable it.
 #[test]
-fn only_the_simulator_asks_for_mutants() {
+fn only_the_simulator_enables_the_mutants_feature() {
     for (dir, name) in PACKAGES.iter().filter(|(dir, _)| *dir != "engine/raft") {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();
         assert_eq!(
@@ -375,7 +375,7 @@ fn only_the_simulator_asks_for_mutants() {
 }
 
 #[test]
-fn lines_are_short_and_nothing_is_left_unfinished() {
+fn lines_fit_the_column_limit_and_have_no_todo_markers() {
     let mut faults = Vec::new();
     for (path, text) in files("rs") {
         for (number, line) in text.lines().enumerate() {
@@ -392,7 +392,7 @@ fn lines_are_short_and_nothing_is_left_unfinished() {
 }
 
 #[test]
-fn unsafe_code_lives_in_the_ring_alone() {
+fn only_the_ring_crate_allows_unsafe_code() {
     for (dir, _) in PACKAGES.iter().filter(|(dir, _)| *dir != "engine/ring") {
         for name in ["src/lib.rs", "src/main.rs"] {
             let Ok(text) = fs::read_to_string(root().join(dir).join(name)) else {
@@ -408,7 +408,7 @@ fn unsafe_code_lives_in_the_ring_alone() {
 
 /// The host tests use a custom harness, which would never run a `#[test]` function.
 #[test]
-fn tests_of_the_host_are_in_the_list_of_their_program() {
+fn host_tests_are_registered_with_their_custom_harness() {
     let dir = Path::new("engine/node/tests/host");
     for (path, text) in files("rs").iter().filter(|(path, _)| path.starts_with(dir)) {
         assert!(
@@ -433,7 +433,7 @@ fn every_page_has_one_title() {
 }
 
 #[test]
-fn every_source_file_says_what_it_is_for() {
+fn every_source_file_has_a_module_doc_comment() {
     for (path, text) in files("rs") {
         assert!(
             text.starts_with("//!"),

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Component, Path, PathBuf};
 
 #[test]
-fn every_package_says_what_it_is_and_has_its_license() {
+fn every_crate_has_a_description_and_a_license() {
     let license = fs::read_to_string(root().join("LICENSE")).unwrap();
     for (dir, name) in PACKAGES {
         let manifest = fs::read_to_string(root().join(dir).join("Cargo.toml")).unwrap();

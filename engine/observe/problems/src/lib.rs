@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_names_kind_node_address_and_details() {
+    fn problem_log_line_has_kind_node_address_and_details() {
         let line = "unreachable: node 3 at h:1: refused";
         assert_eq!(problem(3, "refused").to_string(), line);
         let line = "unreachable: a bootstrap server at h:1: refused";
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn untrusted_peers_cannot_grow_the_list() {
+    fn untrusted_peers_cannot_grow_the_problem_list_without_bound() {
         let problems = Problems::default();
         for id in 0..1000 {
             problems.report(s(1), problem(id, "refused"));

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_majority_is_lost_with_half_of_the_voters() {
+    fn majority_is_lost_when_half_of_the_voters_are_down() {
         for (voters, tolerated) in [(1, 0), (2, 0), (3, 1), (4, 1), (5, 2)] {
             assert!(LostMajority::new(9, voters, vec![1; tolerated]).is_none());
             assert!(LostMajority::new(9, voters, vec![1; tolerated + 1]).is_some());

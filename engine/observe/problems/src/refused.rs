@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn text_names_the_id_and_both_processes() {
+    fn refusal_message_names_the_node_id_and_both_processes() {
         let mut refused = RefusedPeer {
             reason: RefusalReason::OtherDirectory,
             replica: ReplicaKey::new(2, DirectoryId([1; 16])),

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_throttle_lets_some_through_and_counts_the_rest() {
+    fn throttle_passes_some_events_and_counts_the_suppressed_ones() {
         let mut throttle = Throttle::new(2, 1000);
         let at = |ms| Instant(0).plus_ms(ms);
         let admitted: Vec<_> = (0..5).map(|ms| throttle.admit(at(ms))).collect();

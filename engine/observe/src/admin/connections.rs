@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_larger_than_the_sockets_buffers_arrives_whole() {
+    fn a_response_larger_than_the_sockets_buffers_arrives_whole() {
         let served = serve(20_000_000);
         let text = served.get();
         let body = text.split_once("\r\n\r\n").unwrap().1;
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_connections_make_room_for_a_request() {
+    fn idle_connections_are_evicted_for_a_new_request() {
         let served = serve(10);
         let silent: Vec<TcpStream> = (0..200).map(|_| served.connect()).collect();
         for mut stream in &silent {
@@ -362,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_that_never_ends_is_cut_off() {
+    fn incomplete_request_times_out() {
         let served = serve(10);
         let begun = Instant::now();
         let mut stream = served.connect();
@@ -377,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refused_request_hears_why_although_it_goes_on_sending() {
+    fn refused_client_receives_the_error_while_it_is_still_sending() {
         let served = serve(10);
         let mut stream = served.connect();
         let endless = vec![b'a'; 100_000];

@@ -356,7 +356,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_follower_is_ready_while_it_hears_its_leader_and_keeps_up() {
+    fn follower_is_ready_while_in_contact_with_its_leader_and_caught_up() {
         let mut follower = status(Role::Follower, Some(1));
         assert_eq!(failed_checks(&follower), ["fetching", "caught-up"]);
         follower.hears_leader = true;
@@ -374,7 +374,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_size_of_the_log_is_told_and_makes_nobody_useless() {
+    fn log_size_is_reported_without_failing_readiness() {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
         let said = |bytes, leader: &mut NodeStatus| {
@@ -396,7 +396,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn damaged_records_count_only_if_nobody_has_them() {
+    fn damaged_records_fail_readiness_only_if_no_voter_can_repair_them() {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
         leader.keeping.repair = RepairState::Repairing;
@@ -406,7 +406,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_node_with_a_full_disk_is_of_no_use() {
+    fn node_with_a_full_disk_is_not_ready() {
         let mut leader = status(Role::Leader, Some(1));
         leader.high_watermark = Some(Offset(50));
         assert_eq!(failed_checks(&leader), [""; 0]);
@@ -444,7 +444,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_loop_that_is_stuck_is_not_live_and_one_that_starts_is() {
+    fn stuck_loop_fails_liveness_and_a_starting_loop_passes() {
         assert!(liveness(ms(9), None).ok);
         assert!(liveness(ms(9), Some(Silence::NotStarted)).ok);
         assert!(liveness(ms(5_999), Some(Silence::Since(ms(1_000)))).ok);

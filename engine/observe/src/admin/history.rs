@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sample_holds_what_came_since_the_one_before() {
+    fn sample_covers_activity_since_the_previous_sample() {
         let metrics = Metrics::new(0);
         let mut history = History::default();
         metrics.raft.high_watermark.set(-1);

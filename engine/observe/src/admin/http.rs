@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_get_is_read_whole_or_not_at_all() {
+    fn get_request_is_parsed_only_when_complete() {
         let whole = b"GET /readyz?verbose&after=17 HTTP/1.1\r\nHost: h\r\n\r\n";
         for end in 0..whole.len() {
             assert_eq!(parse(&whole[..end]), Parsed::Partial, "{end}");
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn everything_else_is_refused_with_its_reason() {
+    fn unsupported_requests_are_refused_with_a_reason() {
         let many = format!("GET / HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(65));
         let long = format!("GET / HTTP/1.1\r\na: {}", "b".repeat(HEAD_BYTES_MAX));
         for (bytes, status) in [
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_make_it_panic_and_none_wait_for_ever() {
+    fn arbitrary_input_neither_panics_nor_stalls_the_parser() {
         let good = b"GET /metrics?a=b HTTP/1.1\r\nHost: h\r\nAccept: */*\r\n\r\n";
         let mut random = 1u64;
         let mut next = || {
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_says_how_long_it_is() {
+    fn response_has_a_content_length() {
         let bytes = Response::text(405, "no\n").into_bytes(false);
         let text = String::from_utf8(bytes).unwrap();
         assert!(

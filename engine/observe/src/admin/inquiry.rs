@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_silent_loop_is_waited_for_once_and_its_late_answer_counts() {
+    fn unresponsive_loop_is_awaited_once_and_its_late_response_is_used() {
         let (_ring, mut inquirer, mut respondent) = ends();
         assert!(!respondent.is_asked());
         let since = Some(Silence::Since(ms(10)));

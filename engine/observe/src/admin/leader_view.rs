@@ -68,7 +68,7 @@ mod tests {
     use quorate_raft::Role;
 
     #[test]
-    fn spans_are_those_of_the_leaders_clock() {
+    fn fetch_ages_are_computed_with_the_leaders_clock() {
         let replica = |replica_id, end, at| DescribedReplica {
             replica_id,
             log_end_offset: Offset(end),

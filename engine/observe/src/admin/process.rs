@@ -131,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_fields_of_stat_are_found_behind_any_name() {
+    fn proc_stat_is_parsed_whatever_the_process_name() {
         let mut fields = vec!["0"; 50];
         (fields[11], fields[12], fields[21]) = ("150", "50", "10");
         let stat = format!("77 (a) b) c) {}", fields.join(" "));
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn segments_are_counted_and_nothing_else() {
+    fn only_segment_files_are_counted() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("00000000000000000000.log"), [0; 10]).unwrap();
         fs::write(dir.path().join("00000000000000000005.log"), [0; 20]).unwrap();

@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_tells_how_far_everybody_is() {
+    fn leader_status_shows_the_progress_of_every_replica() {
         let mut leader = status(Role::Leader, Some(1));
         leader.voters = voters();
         leader.high_watermark = Some(Offset(45));
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_follower_tells_of_itself_and_who_votes() {
+    fn follower_status_shows_its_own_progress_and_the_voters() {
         let mut follower = status(Role::Follower, Some(2));
         follower.voters = voters();
         follower.leader_high_watermark = Some(Offset(60));

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cells_keep_what_they_are_given() {
+    fn metric_cells_return_the_stored_values() {
         let counter = Counter::default();
         counter.add(2);
         counter.add(3);

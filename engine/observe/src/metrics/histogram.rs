@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_value_is_below_its_bucket_bound_by_an_eighth_at_most() {
+    fn bucket_bound_exceeds_a_value_by_at_most_an_eighth() {
         let octaves = (0..OCTAVES).flat_map(|octave| [1u64 << octave, (1 << octave) + 1]);
         for value in (0..5000).chain(octaves) {
             let bucket = bucket_of(value);
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_below_powers_of_two_and_their_halves_are_exact() {
+    fn counts_are_exact_at_powers_of_two_and_their_midpoints() {
         let histogram = Histogram::default();
         (0..4096).for_each(|value| histogram.record(value));
         let counts = histogram.read();
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_value_that_equals_a_bound_counts_for_that_bound() {
+    fn bucket_includes_its_upper_bound() {
         for bound in [1, 2, 16, 64, 4096, 3 << 20] {
             let histogram = Histogram::default();
             (bound - 1..=bound + 1).for_each(|value| histogram.record(value));
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn quantiles_are_those_of_what_came_since() {
+    fn quantiles_cover_only_values_since_the_earlier_reading() {
         let histogram = Histogram::default();
         histogram.record_many(1_000_000, 1000);
         let before = histogram.read();

@@ -43,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_counted_apart_and_the_table_is_bounded() {
+    fn labels_are_counted_separately_and_their_number_is_bounded() {
         let counters = NamedCounters::default();
         counters.count("a");
         counters.count("b");

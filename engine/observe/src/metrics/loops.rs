@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_of_time_cover_only_the_last_two_samples() {
+    fn time_fractions_cover_only_the_last_two_samples() {
         let dir = tempfile::tempdir().unwrap();
         let loops = Loops::default();
         loops.register("raft".into(), None, Instant(0));

@@ -99,7 +99,7 @@ mod tests {
     use quorate_wire::produce::{ProducePartitionResponse, ProduceResponse, ProduceTopicResponse};
 
     #[test]
-    fn codes_are_counted_apart() {
+    fn error_codes_are_counted_separately() {
         let refusals = Refusals::default();
         for code in [0, 6, 6, -1, 30_000, i16::MIN] {
             refusals.count(ErrorCode(code));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_error_of_an_answer_counts() {
+    fn only_the_first_error_of_a_response_is_counted() {
         let partition = |code| ProducePartitionResponse {
             error_code: ErrorCode(code),
             ..Default::default()

@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_answer_is_followed_to_the_flush_that_covers_it() {
+    fn each_fetch_response_is_timed_until_its_flush() {
         let us = |us: u64| Instant(us * 1000);
         let mut trace = ReplicationTrace::new(Arc::default());
         trace.on_appended(us(10), Offset(5));

@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_is_taken_apart_into_its_stages() {
+    fn commit_latency_is_split_into_stages() {
         let mut trace = trace(1000);
         trace.on_appended(us(10), Offset(5), 1, us(3));
         trace.on_flushed(Offset(5), times(12, 40, 90));
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_before_the_own_flush_waits_for_nobody_after_it() {
+    fn commit_before_the_leaders_flush_records_no_acknowledgement_wait() {
         let mut trace = trace(1000);
         trace.on_appended(us(0), Offset(1), 2, us(0));
         trace.on_committed(us(50), Offset(1));
@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_of_a_leadership_that_ended_are_not_counted() {
+    fn appends_from_an_ended_leadership_are_not_timed() {
         let mut trace = trace(1000);
         trace.on_appended(us(0), Offset(1), 1, us(0));
         trace.on_flushed(Offset(1), times(0, 1, 2));
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn marks_are_bounded() {
+    fn number_of_tracked_appends_is_bounded() {
         let mut trace = trace(1000);
         for end in 1..=5000 {
             trace.on_appended(us(1), Offset(end), 1, us(1));
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_commit_names_its_longest_stage_and_is_told_once_a_second() {
+    fn slow_commit_is_logged_with_its_longest_stage_once_per_second() {
         let mut trace = trace(10);
         let ms = |ms: u64| us(ms * 1000);
         trace.on_appended(ms(0), Offset(1), 1, ms(0));

@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_is_over_half_a_minute_at_least() {
+    fn rate_is_averaged_over_at_least_30_seconds() {
         let window = Window::default();
         window.record(at(100), 300, 1);
         assert_eq!(window.read(at(101)).per_second(), 10.0);

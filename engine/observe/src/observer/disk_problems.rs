@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_needs_room_to_grow_and_for_its_next_snapshot() {
+    fn required_disk_space_covers_log_growth_and_the_next_snapshot() {
         assert_eq!(free_space_needed(0, 0), 0);
         assert_eq!(free_space_needed(4000, 0), 1000);
         assert_eq!(free_space_needed(3000, 1000), 2000);

@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_break_in_a_name_forges_no_line() {
+    fn line_break_in_a_name_cannot_forge_a_log_line() {
         assert_eq!(
             escape_line_breaks(b"CN=a\r\nINFO b\n"),
             "CN=a\\r\\nINFO b\n"
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_lines_are_told_where_they_are_missing() {
+    fn dropped_lines_are_reported_at_the_position_of_the_gap() {
         let queue = Queue::new();
         for number in 0..LINES_MAX + 7 {
             queue.push(format!("{number}\n").as_bytes());
@@ -329,14 +329,14 @@ mod tests {
     }
 
     #[test]
-    fn a_notice_in_json_is_json() {
+    fn dropped_lines_notice_is_valid_json_in_json_mode() {
         let value: serde_json::Value = serde_json::from_str(&notice(3, Format::Json)).unwrap();
         assert_eq!(value["fields"]["dropped"], 3);
         assert_eq!(value["level"], "WARN");
     }
 
     #[test]
-    fn long_lines_are_cut() {
+    fn long_lines_are_truncated() {
         let line = truncate_line(&[b'x'; 100_000]);
         assert!(line.len() < LINE_BYTES_MAX + 20);
         assert!(line.ends_with(b"(truncated)\n"));

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_has_share_speed_and_the_time_that_is_left() {
+    fn progress_line_shows_percentage_speed_and_remaining_time() {
         let line = progress_line("checked", 256 << 20, 1 << 30, 500);
         assert_eq!(line, "checked 256 of 1024 MiB (25 %), 512 MiB/s, 2 s left");
         let line = progress_line("checked", 0, 0, 0);

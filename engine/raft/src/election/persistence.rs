@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_wait_for_the_write_that_they_depend_on_and_keep_their_order() {
+    fn responses_wait_for_their_election_state_write_and_keep_their_order() {
         let mut out = Vec::new();
         let mut election = Election::new(ElectionState::default());
         election.set(voted(1, 2));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_of_one_input_are_one_write_and_no_change_is_none() {
+    fn one_input_causes_one_write_or_none_if_nothing_changed() {
         let mut out = Vec::new();
         let mut election = Election::new(voted(1, 2));
         election.set(voted(1, 2));
@@ -192,7 +192,7 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "to ElectionState")]
-    fn second_vote_in_an_epoch_is_a_fault_of_ours() {
+    fn second_vote_in_an_epoch_panics() {
         let mut election = Election::new(voted(1, 2));
         election.set(voted(1, 3));
     }

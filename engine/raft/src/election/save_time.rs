@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_save_counts_at_once_and_is_forgotten_after_some_fast_ones() {
+    fn slow_vote_write_raises_the_estimate_at_once_and_fast_writes_lower_it() {
         let mut time = SaveTime::default();
         time.on_asked(ms(0), ElectionSeq(1));
         time.on_asked(ms(100), ElectionSeq(2));

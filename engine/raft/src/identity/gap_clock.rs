@@ -105,7 +105,7 @@ mod tests {
     };
 
     #[test]
-    fn later_restore_begins_after_all_that_an_earlier_one_can_have_used() {
+    fn later_restore_starts_above_all_offsets_an_earlier_restore_could_have_used() {
         let first = start_by_clock(BACKUP, NOW_MS).unwrap();
         assert_eq!(first.offset, Offset(2_120_000_000_000_000));
         assert_eq!(first.epoch, Epoch(130_000_000));
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn start_is_after_the_backup_whatever_the_clock_says() {
+    fn restored_log_starts_after_the_backup_regardless_of_the_clock() {
         let restored = start_by_clock(BACKUP, NOW_MS).unwrap();
         let ahead = OffsetAndEpoch::new(Offset(restored.offset.0 + 9), Epoch(130_000_003));
         let explicit = OffsetAndEpoch::new(Offset(5_000_000_000_000_000), Epoch(500_000));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_end_before_they_overflow() {
+    fn clock_derived_offsets_and_epochs_do_not_overflow() {
         let last = start_of_epoch(Epoch(1_800_000_000)).unwrap();
         assert!(last.offset.0 + 200_000_000_000_000 < 1 << 53);
         assert_eq!(start_by_clock(last, NOW_MS), None);

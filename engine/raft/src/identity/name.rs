@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_keep_a_new_first_voter_out_and_no_member() {
+    fn different_quorum_name_excludes_a_new_voter_but_not_an_existing_member() {
         let names = |stored, configured, is_new| Names {
             stored,
             configured,

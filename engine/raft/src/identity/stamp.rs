@@ -479,7 +479,7 @@ mod tests {
     }
 
     #[test]
-    fn first_batches_tell_histories_without_an_id_apart() {
+    fn first_batches_distinguish_logs_without_a_history_id() {
         let first = |epoch, crc, is_committed| Stamp {
             first_batch: Some(FirstBatch {
                 epoch: Epoch(epoch),
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn log_without_an_id_belongs_to_no_history_that_began_or_went_on_without_it() {
+    fn log_without_a_history_id_conflicts_with_a_history_that_developed_without_it() {
         let stamp = |landmarks| Stamp {
             landmarks,
             ..Stamp::default()
@@ -525,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn stamps_contradict_each_other_only_where_both_know_better() {
+    fn history_stamps_conflict_only_on_fields_that_both_sides_know() {
         let (unknown, named, founding) =
             (stamp(0, 0, false), stamp(0, 5, false), stamp(0, 0, true));
         let restored = stamp(7, 0, false);

@@ -192,7 +192,7 @@ mod tests {
     /// Conformance 260, 261, 263. Checks that the newest voters record is in effect, and that
     /// truncating it restores the previous voter set.
     #[test]
-    fn newest_record_counts_until_a_truncation_takes_it() {
+    fn latest_voters_record_applies_until_it_is_truncated() {
         let mut voters = Voters::new(ReplicaKey::of(1), set(&[1]), Vec::new());
         assert_eq!(voters.current(), &set(&[1]));
         voters.push(record(4, &[1, 2]));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn record_is_forgotten_once_a_later_one_is_committed() {
+    fn voters_record_is_dropped_once_a_later_one_is_committed() {
         let records = [(1, &[1][..]), (5, &[1, 2]), (8, &[1, 2, 3])];
         let records = records.map(|(offset, ids)| record(offset, ids)).to_vec();
         let mut voters = Voters::new(ReplicaKey::of(1), set(&[9]), records);

@@ -112,14 +112,14 @@ mod tests {
     }
 
     #[test]
-    fn steady_bytes_count_at_the_rate_and_not_below_it() {
+    fn steady_transfer_counts_as_progress_only_at_the_minimum_rate_or_above() {
         assert!(good_measures(10, 10) >= 19);
         assert!(good_measures(1000, 100) >= 90, "a faster link");
         assert_eq!(good_measures(9, 10), 0);
     }
 
     #[test]
-    fn a_burst_after_each_pause_does_not_count() {
+    fn bursts_between_pauses_do_not_count_as_progress() {
         assert_eq!(good_measures(100_000, 600), 0);
     }
 }

@@ -348,7 +348,7 @@ mod tests {
     /// Conformance 286. Checks that an epoch lookup returns the largest epoch that is not above the
     /// requested one, with its end offset.
     #[test]
-    fn end_offset_for_epoch_names_the_largest_epoch_not_above() {
+    fn end_offset_for_epoch_returns_the_largest_epoch_not_above_the_requested_one() {
         let log = log(&[(1, 0), (3, 10), (6, 15)], 20);
         assert_eq!(log.end_offset_for_epoch(Epoch(0)), at(0, 0));
         assert_eq!(log.end_offset_for_epoch(Epoch(1)), at(10, 1));
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn epoch_that_the_follower_never_had_cuts_to_its_own_previous_epoch() {
+    fn follower_without_the_diverging_epoch_truncates_to_its_previous_epoch() {
         let follower = log(&[(1, 0), (2, 10), (4, 13)], 21);
         assert_eq!(follower.truncation_offset(at(15, 3)), Offset(13));
         assert_eq!(follower.truncation_offset(at(10, 1)), Offset(10));
@@ -451,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn truncation_takes_the_epochs_that_start_in_the_cut_part() {
+    fn truncation_removes_epochs_that_start_in_the_truncated_range() {
         let mut log = log(&[(1, 0), (3, 10), (6, 15)], 20);
         log.truncate_to(Offset(10));
         assert_eq!(log.end_position(), at(10, 1));
@@ -471,7 +471,7 @@ mod tests {
     }
 
     #[test]
-    fn vote_compares_what_is_flushed() {
+    fn vote_compares_only_the_flushed_log() {
         let mut log = log(&[(1, 0)], 4);
         log.append_to(Offset(6), Epoch(3));
         assert_eq!(log.durable_position(), at(4, 1));

@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn caught_up_means_having_what_the_leader_had_at_the_fetch_before() {
+    fn replica_is_caught_up_on_reaching_the_leaders_log_end_of_its_previous_fetch() {
         let mut progress = Progress::new(ReplicaKey::of(2));
         progress.on_fetch(ms(1), Offset(5), Offset(9));
         assert_eq!(progress.last_caught_up, None);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn replica_that_always_trails_by_three_responses_keeps_catching_up() {
+    fn replica_that_always_trails_by_three_responses_still_advances_its_caught_up_time() {
         let mut progress = Progress::new(ReplicaKey::of(2));
         for step in 0..=30_i64 {
             progress.on_fetch(ms(step.unsigned_abs()), Offset(step), Offset(step + 3));
@@ -316,7 +316,7 @@ mod tests {
     /// Conformance 135. Checks that the number of tracked observers is limited, and that idle
     /// observers expire to free up entries.
     #[test]
-    fn observers_are_bounded_and_idle_ones_make_room() {
+    fn observer_table_is_bounded_and_evicts_idle_observers() {
         let mut observers = Observers::default();
         for id in 0..1000 {
             let progress = observers.track(ms(0), ReplicaKey::of(id)).unwrap();

@@ -139,7 +139,7 @@ mod tests {
     /// Conformance 125. Checks that `majority_offset` agrees with a sorting implementation on
     /// random inputs.
     #[test]
-    fn majority_offset_equals_its_naive_twin() {
+    fn majority_offset_matches_a_naive_implementation() {
         let mut rng = Rng::new(3);
         for _ in 0..20_000 {
             let count = rng.index(8);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn tally_equals_its_naive_twin() {
+    fn vote_tally_matches_a_naive_implementation() {
         let mut rng = Rng::new(4);
         for _ in 0..5_000 {
             let count = i32::try_from(rng.index(7)).unwrap() + 1;
@@ -181,7 +181,7 @@ mod tests {
 
     /// Conformance 102. Checks that a sole voter wins with its own vote.
     #[test]
-    fn election_of_one_is_won_at_once() {
+    fn sole_voter_wins_its_election_at_once() {
         let tally = Tally::new(&voters(1), 1);
         assert!(tally.is_won());
         assert_eq!(tally.granting(), [1]);
@@ -190,7 +190,7 @@ mod tests {
     /// Conformance 73, 102, 103. Checks that a candidate among three voters wins with one other
     /// vote, and loses with two refusals.
     #[test]
-    fn election_of_three_is_won_by_one_other_and_lost_by_two() {
+    fn three_voter_election_is_won_by_one_grant_and_lost_by_two_rejections() {
         let mut tally = Tally::new(&voters(3), 2);
         assert!(!tally.is_won() && !tally.is_lost());
         tally.record(1, false);

@@ -500,7 +500,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_must_continue_the_log_and_each_other() {
+    fn fetched_batches_must_be_contiguous_with_the_log_and_each_other() {
         assert_eq!(accepted(&[]), Some(0));
         assert_eq!(accepted(&[batch(10, 12, 3), batch(12, 13, 5)]), Some(2));
         assert_eq!(accepted(&[batch(9, 12, 3)]), None);
@@ -513,7 +513,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_epochs_must_not_fall() {
+    fn batch_epochs_must_not_decrease() {
         assert_eq!(accepted(&[batch(10, 12, 2)]), None);
         assert_eq!(accepted(&[batch(10, 12, 5), batch(12, 13, 4)]), None);
     }
@@ -521,7 +521,7 @@ mod tests {
     /// Conformance 155, 284. Checks that a follower drops the fetched batches starting at the first
     /// one whose epoch is newer than its own.
     #[test]
-    fn batches_are_dropped_from_the_first_of_a_newer_epoch_on() {
+    fn batches_are_dropped_starting_at_the_first_one_from_a_newer_epoch() {
         let batches = [batch(10, 12, 3), batch(12, 13, 6), batch(13, 14, 6)];
         assert_eq!(accepted(&batches), Some(1));
         assert_eq!(accepted(&batches[1..]), Some(0));
@@ -530,7 +530,7 @@ mod tests {
     /// Conformance 169. Checks that the election delays of a resigned leader's successors increase
     /// with their rank.
     #[test]
-    fn successors_stand_one_after_the_other() {
+    fn successors_campaign_with_increasing_backoff() {
         let pauses = |count| {
             let places = (0..count).map(Some).chain([None]);
             let pause = |place| successor_backoff_ms(place, count, 1000);

@@ -92,7 +92,7 @@ mod tests {
     /// Each row is a source role and each column a target role. The letters show whether the epoch
     /// may stay the same (s), rise by one (n) or rise by two (h).
     #[test]
-    fn matrix_of_transitions_is_as_written_here() {
+    fn legal_role_transitions_match_the_expected_matrix() {
         let mut matrix = String::new();
         for from in ROLES {
             for to in ROLES {
@@ -119,7 +119,7 @@ snh ... .n. ... snh ... Prospective
 
     /// Conformance 30. Checks that no role transition may lower the epoch.
     #[test]
-    fn epoch_never_goes_back() {
+    fn no_transition_decreases_the_epoch() {
         for from in ROLES {
             for to in ROLES {
                 assert!(

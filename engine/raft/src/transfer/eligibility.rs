@@ -132,7 +132,7 @@ mod tests {
     use crate::types::Offset;
 
     #[test]
-    fn leading_with_trouble_is_remembered_until_all_problems_are_gone() {
+    fn having_led_with_a_disk_problem_is_remembered_until_all_problems_clear() {
         let mut eligibility = Eligibility::new();
         eligibility.set_disk_full(true);
         assert!(eligibility.on_damaged(OffsetRange {

@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_is_slow_when_enough_of_the_last_groups_were_late() {
+    fn disk_is_slow_when_enough_recent_flushes_lag_the_majority() {
         assert!(!flush_lag(&[20, 20]).is_too_slow(&LIMITS));
         assert!(flush_lag(&[20, 0, 25, 90]).is_too_slow(&LIMITS));
         assert!(!flush_lag(&[20, 0, 25, 19]).is_too_slow(&LIMITS));
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_that_waited_for_the_leaders_own_flush_makes_no_group_late() {
+    fn flush_is_not_late_if_the_commit_waited_for_it() {
         let mut flush_lag = FlushLag::new();
         for end in 1..=4 {
             flush_lag.on_commit(ms(0), Offset(end), Offset(end));
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded_and_errs_on_the_disks_side() {
+    fn flush_lag_history_is_bounded_and_never_overestimates_lag() {
         let mut flush_lag = FlushLag::new();
         for end in 1..=10_000_i64 {
             flush_lag.on_commit(ms(end.unsigned_abs()), Offset(end), Offset(0));

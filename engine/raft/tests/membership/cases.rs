@@ -137,7 +137,7 @@ fn removed_voter_still_helps_to_elect_a_leader() {
 /// Conformance 220, 226. Checks that a voter change is rejected until the previous one is
 /// committed.
 #[test]
-fn change_waits_for_the_one_before() {
+fn voter_change_waits_for_the_previous_change() {
     let mut cluster = start(8);
     let first = leader(&cluster).expect("a leader");
     introduce(&mut cluster);
@@ -157,7 +157,7 @@ fn change_waits_for_the_one_before() {
 /// Conformance 227. Checks that a new leader rejects voter changes until it has committed a record
 /// of its own epoch.
 #[test]
-fn new_leader_changes_nothing_before_it_has_committed() {
+fn new_leader_changes_no_voters_before_its_first_commit() {
     let mut cluster = start_with(&[1, 2, 3, 4], 9);
     let first = leader(&cluster).expect("a leader");
     let epoch = cluster.raft(first).epoch();
@@ -188,7 +188,7 @@ fn new_leader_changes_nothing_before_it_has_committed() {
 /// Conformance 259. When an unreplicated voter addition is truncated, the former leader reverts to
 /// the previous voter set.
 #[test]
-fn truncated_change_brings_the_voters_before_it_back() {
+fn truncating_a_voter_change_restores_the_previous_voters() {
     let mut cluster = start(14);
     let first = leader(&cluster).expect("a leader");
     let before = voters_of(&cluster, first);
@@ -216,7 +216,7 @@ fn truncated_change_brings_the_voters_before_it_back() {
 /// Conformance 237. With one of three voters down, removing a live voter is rejected, because the
 /// remaining majority would depend on the dead one.
 #[test]
-fn live_voter_stays_while_the_rest_has_no_majority() {
+fn live_voter_is_not_removed_if_the_rest_would_lack_a_majority() {
     let mut cluster = start(10);
     let first = leader(&cluster).expect("a leader");
     let [dead, live] = other_voters(&cluster, first)[..] else {
@@ -261,7 +261,7 @@ fn has_fetches_of_all(cluster: &Cluster, leader: NodeId) -> bool {
 /// Conformance 238. A leader that is asked to remove itself transfers leadership, and its successor
 /// performs the removal.
 #[test]
-fn leader_that_is_removed_hands_over_first() {
+fn leader_transfers_leadership_before_its_removal() {
     let mut cluster = start(12);
     let first = leader(&cluster).expect("a leader");
     let epoch = cluster.raft(first).epoch();
@@ -286,7 +286,7 @@ fn leader_that_is_removed_hands_over_first() {
 }
 
 #[test]
-fn cancel_leads_back_and_a_second_one_stops() {
+fn cancel_reverts_a_reassignment_and_a_second_cancel_stops_the_revert() {
     let mut cluster = start(13);
     introduce(&mut cluster);
     let first = leader(&cluster).expect("a leader");

@@ -91,7 +91,7 @@ fn observer_that_has_just_failed_is_not_added() {
 }
 
 #[test]
-fn responses_for_an_earlier_request_do_not_count() {
+fn liveness_check_ignores_responses_to_an_earlier_request() {
     let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 62);
     let removal = VoterChange::Remove(voter(&cluster, rest[0]).key);
     let abandoned = cluster.step(first, &[], |raft, now, out| {
@@ -109,7 +109,7 @@ fn responses_for_an_earlier_request_do_not_count() {
 /// A voter fails after the reassignment target is appended but before the first step. The leader
 /// must remove that voter first.
 #[test]
-fn voter_that_has_just_failed_goes_first() {
+fn reassignment_removes_a_just_failed_voter_first() {
     for dead in 0..2 {
         for joining in [&[][..], &[4, 5]] {
             let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 63);
@@ -127,7 +127,7 @@ fn voter_that_has_just_failed_goes_first() {
 /// Cancelling the reassignment removes voter 4 again. That step must wait, because the remaining
 /// majority would depend on a voter that has just failed.
 #[test]
-fn step_of_a_cancel_waits_for_a_majority_of_its_voters() {
+fn cancellation_step_waits_for_a_majority_of_its_voter_set() {
     let (mut cluster, first, rest) = in_sync(&[1, 2], 64);
     lose(&mut cluster, first, 6);
     insist(&mut cluster, |cluster| reassign(cluster, &[1, 2, 4, 6]));
@@ -150,7 +150,7 @@ fn step_of_a_cancel_waits_for_a_majority_of_its_voters() {
 }
 
 #[test]
-fn same_target_is_not_appended_twice() {
+fn same_reassignment_target_is_not_appended_twice() {
     let (mut cluster, first, _) = in_sync(&[1, 2, 3], 65);
     reassign(&mut cluster, &[1, 2, 3]).expect("these are the voters");
     assert_eq!(cluster.voters_records.len(), 1);
@@ -167,7 +167,7 @@ fn same_target_is_not_appended_twice() {
 /// A reassignment to the current voters is rejected while one is down, because the operator may
 /// mean a replacement data directory that has not fetched yet.
 #[test]
-fn present_voters_are_no_target_while_one_of_them_is_down() {
+fn reassignment_to_the_current_voters_is_refused_while_one_is_down() {
     let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 66);
     cut_off(&mut cluster, &[rest[0]]);
     let refused = outcome(&mut cluster, first, |cluster| reassign(cluster, &[1, 2, 3]));

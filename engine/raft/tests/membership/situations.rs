@@ -62,7 +62,7 @@ pub(super) fn lose(cluster: &mut Cluster, leader: NodeId, id: NodeId) {
 /// Conformance 264. Checks that a restarted voter uses the newest voter set in its log, even if
 /// that set is uncommitted.
 #[test]
-fn restarted_voter_counts_the_voters_of_its_log() {
+fn restarted_voter_uses_the_voter_set_in_its_log() {
     let mut cluster = start(20);
     let first = leader(&cluster).expect("a leader");
     settle(&mut cluster, "4 lags", |cluster| {
@@ -81,7 +81,7 @@ fn restarted_voter_counts_the_voters_of_its_log() {
 /// A leader that shuts down during a reassignment names a voter that will stay as its successor,
 /// even though a departing voter comes earlier in the voter set.
 #[test]
-fn voter_that_is_to_go_does_not_take_over() {
+fn voter_being_removed_does_not_take_over_leadership() {
     let mut cluster = start(21);
     let first = leader(&cluster).expect("a leader");
     let [leaving, staying] = other_voters(&cluster, first)[..] else {
@@ -174,7 +174,7 @@ fn introduced(cluster: &Cluster) -> bool {
 
 /// Conformance 243. Checks that updating a voter's address preserves the reassignment in progress.
 #[test]
-fn corrected_address_keeps_the_target() {
+fn address_correction_keeps_the_reassignment_target() {
     let mut cluster = start(30);
     let first = leader(&cluster).expect("a leader");
     let [second, third] = other_voters(&cluster, first)[..] else {
@@ -201,7 +201,7 @@ fn corrected_address_keeps_the_target() {
 /// A replacement disk must not count towards a commit under the old voter's id, because it starts
 /// without the records that the old disk acknowledged.
 #[test]
-fn new_disk_does_not_count_under_the_old_id() {
+fn replacement_disk_does_not_count_as_the_old_voter() {
     let mut cluster = start(31);
     let first = leader(&cluster).expect("a leader");
     let [second, third] = other_voters(&cluster, first)[..] else {
@@ -226,7 +226,7 @@ fn new_disk_does_not_count_under_the_old_id() {
 /// Once a replacement disk fetches, the leader either resolves the node id to the new directory or
 /// reports that the id has two directories.
 #[test]
-fn id_of_a_lost_disk_stands_for_the_new_one() {
+fn node_id_of_a_lost_disk_resolves_to_its_replacement() {
     let mut cluster = start(36);
     let first = leader(&cluster).expect("a leader");
     let third = other_voters(&cluster, first)[1];
@@ -250,7 +250,7 @@ fn id_of_a_lost_disk_stands_for_the_new_one() {
 }
 
 #[test]
-fn removed_voter_does_not_depose_a_leader_that_others_hear() {
+fn removed_voter_does_not_depose_a_live_leader() {
     let mut cluster = start_with(&[1, 2, 3, 4], 32);
     let first = leader(&cluster).expect("a leader");
     let [removed, second, _] = other_voters(&cluster, first)[..] else {
@@ -281,7 +281,7 @@ fn removed_voter_does_not_depose_a_leader_that_others_hear() {
 /// Fetches from a removed voter must not extend the leader's lease, because the remaining voters
 /// may have elected another leader.
 #[test]
-fn removed_voter_keeps_no_leader_in_office() {
+fn removed_voter_does_not_count_towards_check_quorum() {
     let mut cluster = start_with(&[1, 2, 3, 4], 33);
     let first = leader(&cluster).expect("a leader");
     let [removed, second, third] = other_voters(&cluster, first)[..] else {
@@ -300,7 +300,7 @@ fn removed_voter_keeps_no_leader_in_office() {
 }
 
 #[test]
-fn dead_voter_goes_before_others_come() {
+fn dead_voter_is_removed_before_new_voters_are_added() {
     let mut cluster = start(34);
     let first = leader(&cluster).expect("a leader");
     let [live, dead] = other_voters(&cluster, first)[..] else {
@@ -360,7 +360,7 @@ fn upgrade(cluster: &mut Cluster) -> Result<Offset, VoterChangeError> {
 /// Conformance 255. The leader crashes before or after the first voters record is replicated. The
 /// next leader either repeats the upgrade or finds it complete.
 #[test]
-fn voters_move_to_the_log_once_each_is_known_whoever_dies() {
+fn voter_set_moves_into_the_log_once_all_voters_are_known_despite_crashes() {
     for fetched in 0..6 {
         let mut cluster = start_configured(&[1, 2, 3], 40 + fetched);
         let first = leader(&cluster).expect("a leader");
@@ -485,7 +485,7 @@ fn leader_begins_a_newer_epoch_for_a_removed_voter_that_is_ahead() {
 /// injected, and expects a failure.
 #[cfg(feature = "mutants")]
 #[test]
-fn mistakes_with_voters_are_found() {
+fn membership_mutants_are_detected() {
     use std::io::{BufRead, BufReader};
     use std::process::{Command, Stdio};
 

@@ -26,7 +26,7 @@ fn arrive(follower: &mut Replica, ms: u64, bytes: usize) {
 }
 
 #[test]
-fn follower_waits_as_long_as_bytes_arrive_and_not_longer() {
+fn follower_extends_its_fetch_timeout_only_while_bytes_arrive() {
     let mut follower = follower();
     arrive(&mut follower, 30_000, ENOUGH);
     assert_eq!(follower.raft.role(), Role::Follower);
@@ -42,7 +42,7 @@ fn follower_waits_as_long_as_bytes_arrive_and_not_longer() {
 }
 
 #[test]
-fn follower_stands_when_bytes_arrive_below_the_stated_rate() {
+fn follower_campaigns_when_bytes_arrive_below_the_minimum_rate() {
     let mut follower = follower();
     arrive(&mut follower, 2_000, ENOUGH / 2);
     assert_eq!(follower.raft.role(), Role::Prospective);
@@ -101,7 +101,7 @@ fn error_response_of_the_leader_restarts_no_timer() {
 /// While the leader rejects a replica's voter key, an election would be pointless, because the
 /// other voters would reject the replica too.
 #[test]
-fn replica_that_is_refused_as_a_voter_waits_instead_of_standing() {
+fn replica_refused_as_a_voter_waits_instead_of_campaigning() {
     let mut follower = Replica::voter(3, Some(2), 2);
     for _ in 0..20 {
         let refused = FetchResponse {
@@ -136,7 +136,7 @@ fn begin_quorum_epoch_restarts_the_timer_only_until_a_fetch_fails() {
 }
 
 #[test]
-fn leader_whose_responses_arrive_stays_but_does_not_lead_for_sure() {
+fn leader_with_responses_in_transit_stays_leader_but_has_no_lease() {
     let mut leader = Replica::leader();
     for _ in 0..2 {
         leader.fetch(fetch_request(2, 2, at(4, 2)));
@@ -158,7 +158,7 @@ fn leader_whose_responses_arrive_stays_but_does_not_lead_for_sure() {
 }
 
 #[test]
-fn leader_whose_responses_arrive_below_the_stated_rate_resigns() {
+fn leader_resigns_when_responses_transfer_below_the_minimum_rate() {
     let mut leader = Replica::leader();
     leader.fetch(fetch_request(2, 2, at(4, 2)));
     for _ in 0..30 {

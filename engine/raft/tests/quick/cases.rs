@@ -84,7 +84,7 @@ fn count(cluster: &mut Cluster, what: &str) -> usize {
 /// etcd 9333: an isolated member kept increasing its term, and deposed a healthy leader whenever it
 /// rejoined.
 #[test]
-fn isolated_voter_that_comes_back_disturbs_nobody() {
+fn rejoining_isolated_voter_does_not_disrupt_the_leader() {
     let mut cluster = quorum(3, 1);
     let epoch = cluster.raft(1).epoch();
     let flaps = (0..30).map(|_| (2_000, 200));
@@ -147,7 +147,7 @@ fn follower_that_catches_up_slowly_asks_nobody_for_a_vote() {
 ///
 /// Redpanda 31547: a follower one term ahead of its leader neither deposed nor followed the leader.
 #[test]
-fn voter_that_is_an_epoch_ahead_does_not_stay_alone() {
+fn voter_that_is_an_epoch_ahead_rejoins_the_quorum() {
     let mut cluster = quorum(3, 1);
     cluster.append(1);
     run(&mut cluster);
@@ -178,7 +178,7 @@ fn voter_that_is_an_epoch_ahead_does_not_stay_alone() {
 /// etcd 9464: a member with a stale log repeatedly campaigned first, delaying the members that
 /// could have won the election.
 #[test]
-fn voter_with_an_old_log_puts_nobodys_election_off() {
+fn voter_with_a_stale_log_does_not_delay_other_elections() {
     let mut took_ms = Vec::new();
     for seed in 0..100 {
         let mut cluster = quorum(3, seed);
@@ -210,7 +210,7 @@ fn voter_with_an_old_log_puts_nobodys_election_off() {
 /// yugabyte-db 32876: with one leftover record from an old term and only one batch per response,
 /// the same batch was resent for hours.
 #[test]
-fn log_that_parts_is_mended_in_few_rounds_though_each_answer_has_one_batch() {
+fn diverged_log_is_repaired_in_few_rounds_with_one_batch_per_response() {
     let mut cluster = quorum(3, 1);
     cluster.batches_per_response = 1;
     cluster.cut_off.push(1);
@@ -251,7 +251,7 @@ fn log_that_parts_is_mended_in_few_rounds_though_each_answer_has_one_batch() {
 ///
 /// etcd 14370: a single-member cluster acknowledged writes before they were durable.
 #[test]
-fn nothing_is_committed_that_a_majority_has_not_flushed_however_small_it_is() {
+fn even_a_small_append_commits_only_after_a_majority_flushes_it() {
     let high_watermark = |cluster: &Cluster| cluster.raft(1).high_watermark();
     for count in 1..=3 {
         let mut cluster = quorum(count, 1);
@@ -280,7 +280,7 @@ fn nothing_is_committed_that_a_majority_has_not_flushed_however_small_it_is() {
 ///
 /// etcd 7331 and others: a deposed leader served stale reads from its local state.
 #[test]
-fn leader_that_hears_nobody_knows_that_it_may_have_been_replaced() {
+fn isolated_leader_knows_that_it_may_have_been_deposed() {
     let mut cluster = quorum(3, 1);
     let is_sure = |cluster: &Cluster| {
         let now = cluster.nodes[&1].now;

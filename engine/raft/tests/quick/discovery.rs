@@ -96,7 +96,7 @@ fn observer_grants_pre_votes_once_its_leader_is_silent() {
 }
 
 #[test]
-fn replica_that_misses_its_leader_asks_all_addresses_and_follows_the_next_one() {
+fn replica_that_loses_its_leader_probes_all_addresses_and_follows_the_new_leader() {
     for (id, leader_id) in [(4, Some(1)), (4, None), (3, Some(1)), (3, None)] {
         let mut replica = start(id, leader_id, &[1, 7]);
         replica.elapse(FETCH_TIMEOUT_MS - 1);
@@ -169,7 +169,7 @@ fn advertised_address_that_nobody_reaches_is_reported_and_not_used() {
 }
 
 #[test]
-fn copy_or_other_directory_does_not_move_a_voter() {
+fn clone_or_different_directory_does_not_change_a_voters_address() {
     let copy = [(2, process(2, 1, 2)), (8, process(2, 2, 8))];
     let mut stray = process(2, 2, 8);
     stray.replica.directory_id = key(9).directory_id;
@@ -181,7 +181,7 @@ fn copy_or_other_directory_does_not_move_a_voter() {
 }
 
 #[test]
-fn address_that_another_node_names_counts_once_the_voter_responds_there() {
+fn address_hint_is_used_once_the_voter_responds_there() {
     let mut replica = start(1, None, &[]);
     replica.act(|raft, now, _| raft.on_address_hint(now, 2, endpoint(8)));
     live(&mut replica, 2_500, &[(8, process(3, 1, 3))]);

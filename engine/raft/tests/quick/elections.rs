@@ -11,7 +11,7 @@ use quorate_raft::*;
 /// Conformance 35, 66, 90. Checks that a Vote request with an invalid epoch, log position or sender
 /// is rejected without raising the epoch.
 #[test]
-fn vote_out_of_range_is_refused_and_raises_no_epoch() {
+fn vote_request_with_an_invalid_position_is_refused_and_raises_no_epoch() {
     let mut replica = Replica::voter(3, None, 5);
     for request in [
         vote_request(2, 9, at(-5, 1)),
@@ -40,7 +40,7 @@ fn vote_of_an_older_epoch_is_fenced() {
 }
 
 #[test]
-fn one_vote_per_epoch_and_the_same_again_for_the_same_candidate() {
+fn vote_is_granted_once_per_epoch_and_repeated_for_the_same_candidate() {
     let mut replica = Replica::voter(3, None, 5);
     assert!(replica.vote(vote_request(2, 4, at(5, 1))).granted);
     assert!(!replica.vote(vote_request(3, 4, at(9, 3))).granted);
@@ -57,7 +57,7 @@ fn one_vote_per_epoch_and_the_same_again_for_the_same_candidate() {
 /// Conformance 22, 59. Checks that a vote for one data directory is not granted again to another
 /// directory with the same node id.
 #[test]
-fn vote_for_a_directory_is_for_that_directory_alone() {
+fn vote_is_bound_to_the_candidates_directory_id() {
     let ask = |voted: ReplicaKey, directory: u8| {
         let election = ElectionState {
             epoch: Epoch(3),
@@ -75,7 +75,7 @@ fn vote_for_a_directory_is_for_that_directory_alone() {
 }
 
 #[test]
-fn shorter_log_gets_no_vote_but_its_epoch_counts() {
+fn candidate_with_a_shorter_log_gets_no_vote_but_raises_the_epoch() {
     let mut replica = Replica::voter(3, None, 5);
     assert!(!replica.vote(vote_request(2, 4, at(4, 1))).granted);
     assert_eq!(replica.raft.epoch(), Epoch(4));
@@ -88,7 +88,7 @@ fn shorter_log_gets_no_vote_but_its_epoch_counts() {
 /// A removed or unknown node requests votes with ever larger epochs. Adopting those epochs would
 /// let it depose every leader (hashicorp/raft 524, canonical/raft 137).
 #[test]
-fn stranger_gets_no_answer_that_deposes_the_leader() {
+fn unknown_node_cannot_depose_the_leader() {
     let mut replica = Replica::leader();
     for epoch in [3, 1_000_000, i32::MAX - 2] {
         let response = replica.vote(vote_request(7, epoch, at(100, 2)));
@@ -108,7 +108,7 @@ fn stranger_gets_no_answer_that_deposes_the_leader() {
 /// Conformance 68, 91. Checks that a Vote request addressed to another voter is rejected, but still
 /// raises the epoch.
 #[test]
-fn vote_meant_for_another_is_refused_after_the_epoch_is_raised() {
+fn misaddressed_vote_request_is_refused_but_raises_the_epoch() {
     let mut replica = Replica::voter(3, None, 5);
     let meant_for = |key, epoch| VoteRequest {
         voter: Some(key),
@@ -178,7 +178,7 @@ fn follower_grants_pre_votes_once_its_leader_says_that_it_does_not_lead() {
 /// Conformance 94. Checks that a replica starts a real election if a peer does not support
 /// pre-votes.
 #[test]
-fn peer_without_pre_votes_is_asked_for_a_vote() {
+fn peer_without_pre_vote_support_gets_a_real_vote_request() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
     assert_eq!(replica.raft.role(), Role::Prospective);
@@ -217,7 +217,7 @@ fn lost_election_is_repeated_long_before_the_election_timeout() {
 }
 
 #[test]
-fn epoch_with_none_above_it_is_refused_in_answers_too() {
+fn maximum_epoch_is_refused_in_responses_too() {
     let mut replica = Replica::voter(2, Some(2), 3);
     replica.answer_fetch(2, fetch_response(2, i32::MAX, None), &[]);
     assert_eq!(replica.raft.epoch(), Epoch(2));
@@ -248,7 +248,7 @@ fn second_leader_in_an_epoch_is_an_error_and_changes_nothing() {
 }
 
 #[test]
-fn announcement_is_followed_even_if_it_was_meant_for_another() {
+fn misaddressed_begin_quorum_epoch_is_rejected_but_its_leader_is_followed() {
     let mut replica = Replica::voter(1, None, 3);
     let token = replica.request(Request::BeginQuorumEpoch(BeginQuorumEpochRequest {
         voter: Some(ReplicaKey::of(3)),
@@ -266,7 +266,7 @@ fn announcement_is_followed_even_if_it_was_meant_for_another() {
 }
 
 #[test]
-fn announcements_of_older_or_impossible_epochs_are_errors() {
+fn begin_quorum_epoch_with_an_old_or_invalid_epoch_is_an_error() {
     let mut replica = Replica::voter(3, None, 3);
     assert_eq!(replica.begin(2, 2).error, ErrorCode::FENCED_LEADER_EPOCH);
     assert_eq!(
@@ -279,7 +279,7 @@ fn announcements_of_older_or_impossible_epochs_are_errors() {
 }
 
 #[test]
-fn first_successor_stands_at_once_and_others_after_their_pause() {
+fn first_successor_campaigns_at_once_and_others_after_a_backoff() {
     for (preferred, pause_ms) in [(&[1, 3][..], 0), (&[3, 1], 500), (&[3], 1000)] {
         let mut replica = Replica::voter(2, Some(2), 3);
         assert!(replica.end(2, 2, preferred).error.is_none());
@@ -295,7 +295,7 @@ fn first_successor_stands_at_once_and_others_after_their_pause() {
 /// Conformance 170. Checks that a follower starts a pre-vote almost immediately if its leader
 /// resigns without naming successors.
 #[test]
-fn restarted_leader_names_no_successor_and_all_stand_within_the_jitter() {
+fn restarted_leader_names_no_successor_and_all_campaign_within_the_jitter() {
     let mut replica = Replica::voter(2, Some(2), 3);
     assert!(replica.end(2, 2, &[]).error.is_none());
     replica.elapse(10);
@@ -308,7 +308,7 @@ fn restarted_leader_names_no_successor_and_all_stand_within_the_jitter() {
 /// If only a bare majority is alive, the resigned leader has the only log that can win. Waiting
 /// would waste two election timeouts.
 #[test]
-fn leader_that_lost_its_majority_stands_at_once_when_a_shorter_log_asks() {
+fn leader_that_lost_its_majority_campaigns_at_once_when_a_shorter_log_seeks_votes() {
     for (asking, role) in [(at(3, 1), Role::Prospective), (at(4, 2), Role::Resigned)] {
         let mut replica = Replica::leader();
         replica.elapse(3_000);
@@ -321,7 +321,7 @@ fn leader_that_lost_its_majority_stands_at_once_when_a_shorter_log_asks() {
 }
 
 #[test]
-fn successor_with_another_directory_is_somebody_else() {
+fn successor_entry_with_another_directory_id_does_not_match_this_voter() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let token = replica.request(Request::EndQuorumEpoch(EndQuorumEpochRequest {
         leader_id: 2,
@@ -423,7 +423,7 @@ fn broken_disk_acknowledges_nothing_more() {
 /// The leader announces a new address while a Fetch to its old address is in flight. The refused
 /// connection must not trigger an early election.
 #[test]
-fn refusal_of_an_address_that_the_leader_has_left_is_no_sign_of_its_death() {
+fn connection_refusal_at_the_leaders_old_address_does_not_mark_it_dead() {
     let mut replica = Replica::voter(3, Some(2), 5);
     replica.answer_fetch(2, fetch_response(2, 3, None), &[]);
     let sent = replica.take_sent();
@@ -457,7 +457,7 @@ fn refusal_of_an_address_that_the_leader_has_left_is_no_sign_of_its_death() {
 /// An emptied directory still takes itself for a configured voter. If a voter lacks pre-votes,
 /// nothing else keeps that directory from deposing each winner of a slow election.
 #[test]
-fn emptied_directory_gives_a_candidate_the_time_of_a_slow_election() {
+fn wiped_directory_waits_long_enough_for_a_slow_election() {
     let mut replica = Replica::voter(3, None, 0);
     let to_lost_directory = |epoch| VoteRequest {
         voter: Some(ReplicaKey { id: 1, ..key(9) }),

@@ -11,7 +11,7 @@ use quorate_raft::*;
 /// Conformance 148. Checks that a Fetch is validated in the same order as in Kafka, so that it gets
 /// the same error code.
 #[test]
-fn fetch_checks_come_in_kafkas_order() {
+fn fetch_is_validated_in_kafkas_order() {
     let mut leader = Replica::leader();
     let good = fetch_request(2, 2, at(3, 1));
     let bad = |change: fn(&mut FetchRequest)| {
@@ -75,7 +75,7 @@ fn only_a_fetch_that_matches_the_log_acknowledges() {
 /// Conformance 127. Checks that the leader accepts a lower fetch offset from a voter without
 /// lowering the high watermark.
 #[test]
-fn acknowledgement_that_goes_back_is_taken_but_commits_stay() {
+fn lower_acknowledgement_is_accepted_but_the_high_watermark_stays() {
     let mut leader = Replica::leader();
     leader.fetch(fetch_request(2, 2, at(4, 2)));
     assert_eq!(leader.raft.high_watermark(), Some(Offset(4)));
@@ -126,7 +126,7 @@ fn records_of_the_leader_are_sent_before_they_are_flushed_and_committed_after() 
 }
 
 #[test]
-fn held_records_reach_a_current_follower_only_after_the_hold() {
+fn caught_up_follower_gets_held_records_only_after_the_group_hold_ends() {
     let mut leader = Replica::leader();
     leader.raft.hold_records(true);
     let now = leader.now;
@@ -147,7 +147,7 @@ fn held_records_reach_a_current_follower_only_after_the_hold() {
 }
 
 #[test]
-fn parked_fetch_is_answered_empty_when_its_time_is_over() {
+fn parked_fetch_gets_an_empty_response_at_its_timeout() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(7, 2, at(4, 2))));
     leader.elapse(499);
@@ -165,7 +165,7 @@ fn parked_fetch_is_answered_empty_when_its_time_is_over() {
 /// Conformance 153. Checks that a new Fetch is answered immediately if it reports an outdated high
 /// watermark, but not if it omits that field.
 #[test]
-fn high_watermark_is_news_only_to_those_that_ask_for_it() {
+fn new_high_watermark_wakes_only_fetches_that_ask_for_it() {
     let mut leader = Replica::leader();
     let mut silent = fetch_request(7, 2, at(4, 2));
     silent.high_watermark = None;
@@ -187,7 +187,7 @@ fn high_watermark_is_news_only_to_those_that_ask_for_it() {
 }
 
 #[test]
-fn new_high_watermark_alone_may_wait_for_records_to_take_it_along() {
+fn high_watermark_update_may_wait_to_piggyback_on_records() {
     let mut leader = Replica::lingering_leader(5);
     let parked = leader.request(Request::Fetch(fetch_request(3, 2, at(4, 2))));
     let second = leader.request(Request::Fetch(fetch_request(2, 2, at(4, 2))));
@@ -213,7 +213,7 @@ fn new_high_watermark_alone_may_wait_for_records_to_take_it_along() {
 }
 
 #[test]
-fn parked_fetches_end_with_the_leadership_and_forgotten_ones_are_never_answered() {
+fn parked_fetches_end_with_leadership_and_dropped_ones_get_no_response() {
     let mut leader = Replica::leader();
     let parked = leader.request(Request::Fetch(fetch_request(2, 2, at(3, 1))));
     assert!(leader.answer(parked).is_some(), "records are there");
@@ -440,7 +440,7 @@ fn divergence_above_the_high_watermark_truncates() {
 }
 
 #[test]
-fn divergence_without_anything_to_cut_does_not_loop() {
+fn divergence_with_nothing_to_truncate_does_not_loop() {
     let mut replica = follower_with_commits();
     let response = FetchResponse {
         diverging: Some(at(8, 2)),
@@ -455,7 +455,7 @@ fn divergence_without_anything_to_cut_does_not_loop() {
 /// Conformance 141, 142. Checks that a follower's high watermark never decreases, becomes unknown
 /// or exceeds its log end.
 #[test]
-fn high_watermark_neither_falls_nor_is_forgotten_nor_passes_the_log() {
+fn high_watermark_is_monotonic_and_never_passes_the_log_end() {
     let mut replica = follower_with_commits();
     replica.answer_fetch(2, fetch_response(2, 2, Some(4)), &[]);
     replica.answer_fetch(2, fetch_response(2, 2, None), &[]);
@@ -469,7 +469,7 @@ fn high_watermark_neither_falls_nor_is_forgotten_nor_passes_the_log() {
 /// Conformance 155. Checks that a follower does not append fetched batches with non-contiguous
 /// offsets or invalid epochs.
 #[test]
-fn bad_records_leave_the_log_alone_and_are_asked_for_again() {
+fn invalid_records_are_not_appended_and_are_fetched_again() {
     let mut replica = follower_with_commits();
     let gap = [batch(9, 10, 2)];
     let older = [batch(8, 9, 2), batch(9, 10, 1)];
@@ -529,7 +529,7 @@ fn voter_whose_connection_is_gone_is_not_named_as_successor() {
 
 /// Conformance 152. Checks that a late Fetch response from the previous leader is ignored.
 #[test]
-fn late_answer_to_an_earlier_state_is_ignored() {
+fn late_response_from_an_earlier_role_is_ignored() {
     let mut replica = Replica::voter(2, Some(2), 3);
     let (from, id, _) = replica.take_sent().pop().expect("a Fetch");
     replica.begin(3, 3);
@@ -581,7 +581,7 @@ fn flush_report_from_before_a_truncation_is_ignored() {
 }
 
 #[test]
-fn answers_held_for_the_disk_leave_before_a_timer_gives_others() {
+fn responses_held_for_a_disk_write_are_sent_before_timer_driven_ones() {
     let mut replica = Replica::voter(1, None, 3);
     replica.elapse(5_000);
     replica.answer_all(|request| match request {

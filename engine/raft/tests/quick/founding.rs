@@ -63,7 +63,7 @@ fn fetch(leader: &mut Replica, replica: ReplicaKey, position: OffsetAndEpoch) {
 /// The first commit needs every voter. Otherwise a voter that is still empty could bootstrap a
 /// second quorum after the other two are wiped.
 #[test]
-fn nothing_is_committed_until_each_voter_has_the_first_records() {
+fn first_commit_waits_until_each_voter_has_the_bootstrap_records() {
     let mut leader = first_leader();
     let end = leader.raft.log_end_offset();
     fetch(&mut leader, key(3), at(0, 0));
@@ -79,7 +79,7 @@ fn nothing_is_committed_until_each_voter_has_the_first_records() {
 /// The first commit needs the leader's own flush. Otherwise a crash would leave the leader with an
 /// empty log, and its vote would not count towards a majority.
 #[test]
-fn nothing_is_committed_until_the_leader_has_flushed_the_first_records_too() {
+fn first_commit_waits_until_the_leader_has_flushed_the_bootstrap_records() {
     let mut stalled = newcomer();
     stalled.is_stalled = true;
     let mut leader = elect(stalled);
@@ -93,7 +93,7 @@ fn nothing_is_committed_until_the_leader_has_flushed_the_first_records_too() {
 }
 
 #[test]
-fn a_voter_that_was_emptied_after_its_vote_is_not_awaited() {
+fn bootstrap_does_not_wait_for_a_voter_wiped_after_its_vote() {
     let mut leader = first_leader();
     let end = leader.raft.log_end_offset();
     fetch(
@@ -118,7 +118,7 @@ fn is_elected_again(leader: &mut Replica, voters: &[NodeId], stamp: Option<Stamp
 /// The vote of empty voter 2 counts only in a unanimous election. Its directory may be a copy from
 /// before the bootstrap, while the original has since committed records with voter 3.
 #[test]
-fn a_founder_without_records_elects_a_leader_only_with_all_others() {
+fn empty_bootstrap_voter_elects_a_leader_only_unanimously() {
     let mut leader = first_leader();
     let empty = newcomer().raft.stamp();
     assert!(!is_elected_again(&mut leader, &[2], empty));
@@ -126,7 +126,7 @@ fn a_founder_without_records_elects_a_leader_only_with_all_others() {
 }
 
 #[test]
-fn a_later_leader_waits_for_each_voter_too() {
+fn later_leader_also_waits_for_every_voter_during_bootstrap() {
     let mut leader = first_leader();
     let stamp = leader.raft.stamp();
     assert!(is_elected_again(&mut leader, &[2], stamp));
@@ -141,7 +141,7 @@ fn a_later_leader_waits_for_each_voter_too() {
 ///
 /// The bootstrap phase must end, because a node does not log conflicts while it lasts.
 #[test]
-fn the_founding_ends_when_the_first_commit_is_stored() {
+fn bootstrap_ends_when_the_first_commit_is_stored() {
     let mut leader = first_leader();
     let end = at(leader.raft.log_end_offset().0, 1);
     assert!(leader.raft.is_in_founding());

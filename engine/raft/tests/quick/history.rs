@@ -115,7 +115,7 @@ fn fetch_for_a_while(leader: &mut Replica, stamps: [Option<Stamp>; 2]) {
 }
 
 #[test]
-fn request_of_another_history_changes_nothing() {
+fn request_with_another_history_id_changes_nothing() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let other = Some(stamp(6));
     assert_eq!(
@@ -143,7 +143,7 @@ fn request_of_another_history_changes_nothing() {
 }
 
 #[test]
-fn records_of_another_history_are_not_appended_although_they_fit() {
+fn records_with_another_history_id_are_not_appended_even_if_contiguous() {
     let founding = Stamp {
         is_founding: true,
         ..stamp(0)
@@ -161,7 +161,7 @@ fn records_of_another_history_are_not_appended_although_they_fit() {
 }
 
 #[test]
-fn committed_records_are_kept_after_a_start_even_from_a_leader_without_an_id() {
+fn restarted_node_keeps_committed_records_against_a_leader_without_a_history_id() {
     for (committed, truncations) in [(3, 0), (1, 1)] {
         let mut follower = knowing(Replica::voter(2, Some(2), 3), 5, committed);
         let response = FetchResponse {
@@ -175,7 +175,7 @@ fn committed_records_are_kept_after_a_start_even_from_a_leader_without_an_id() {
 }
 
 #[test]
-fn follower_of_a_new_quorum_reports_its_id_as_pending_until_it_is_durable() {
+fn follower_reports_a_new_history_id_as_pending_until_it_is_durable() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
     let choosing = Stamp {
         is_founding: true,
@@ -199,7 +199,7 @@ fn follower_of_a_new_quorum_reports_its_id_as_pending_until_it_is_durable() {
 }
 
 #[test]
-fn follower_stores_the_id_durably_and_the_committed_offset_lazily() {
+fn follower_stores_the_history_id_durably_and_the_committed_offset_lazily() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 0, 0);
     respond(
         &mut follower,
@@ -226,7 +226,7 @@ fn follower_stores_the_id_durably_and_the_committed_offset_lazily() {
 }
 
 #[test]
-fn founder_names_its_id_after_the_first_commit_and_the_write() {
+fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
     let mut leader = knowing(Replica::voter(0, None, 0), 0, 0).elected();
     let announced = |leader: &Replica| {
         let stamp = leader.raft.stamp().expect("a stamp");
@@ -243,7 +243,7 @@ fn founder_names_its_id_after_the_first_commit_and_the_write() {
 }
 
 #[test]
-fn leader_of_an_older_log_draws_only_if_no_voter_can_have_an_id() {
+fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one() {
     let (none, older) = (Some(stamp(0)), Some(Stamp::of_older_release(1)));
     for (stamps, id) in [
         ([none, none], DRAWN),
@@ -258,7 +258,7 @@ fn leader_of_an_older_log_draws_only_if_no_voter_can_have_an_id() {
 }
 
 #[test]
-fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored_it() {
+fn log_version_is_requested_when_all_support_it_and_enabled_when_all_stored_it() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let upgrade = |leader: &mut Replica| {
         for id in [2, 3] {
@@ -303,7 +303,7 @@ fn gate_asks_for_the_version_when_all_can_read_it_and_opens_when_all_have_stored
 }
 
 #[test]
-fn parked_fetch_of_an_older_observer_ends_before_the_switch() {
+fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
     let mut leader = knowing(Replica::leader(), 5, 0);
     let stored = Some(Stamp {
         stored_version: 1,
@@ -352,7 +352,7 @@ fn parked_fetch_of_an_older_observer_ends_before_the_switch() {
 }
 
 #[test]
-fn log_of_fixed_voters_that_begins_with_a_snapshot_locks_the_first_release_out() {
+fn static_voter_log_that_begins_with_a_snapshot_locks_out_the_first_release() {
     let restored = LogState {
         start_offset: Offset(5),
         ..log_state(&[], 5)
@@ -367,7 +367,7 @@ fn log_of_fixed_voters_that_begins_with_a_snapshot_locks_the_first_release_out()
 }
 
 #[test]
-fn voter_says_that_it_has_a_version_only_after_the_write() {
+fn voter_reports_a_log_version_only_after_persisting_it() {
     let mut follower = knowing(Replica::voter(1, Some(2), 3), 5, 0);
     let wanting = Stamp {
         wanted_version: 1,
@@ -389,7 +389,7 @@ fn voter_says_that_it_has_a_version_only_after_the_write() {
 }
 
 #[test]
-fn only_voter_of_a_new_history_does_not_lead_while_former_peers_call() {
+fn sole_voter_of_a_new_history_does_not_lead_while_former_peers_contact_it() {
     // A history created before this start may be the one that holds the data, so its leader stays.
     for (origin, id, role) in [
         (0, 0, Role::Resigned),
@@ -451,7 +451,7 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
 }
 
 #[test]
-fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
+fn sole_voter_of_a_legacy_log_waits_for_observers_that_know_the_history_id() {
     for (observer, id) in [(Some(stamp(5)), 5), (None, DRAWN)] {
         let alone = Replica::start(config(1, &[1]), 1, None, log_state(&[(1, 0)], 3));
         let mut alone = knowing(alone, 0, 0);
@@ -467,7 +467,7 @@ fn only_voter_of_an_older_log_waits_for_observers_that_know_the_id() {
 /// Voter 2 was reformatted with static voters, and keeps raising its epoch if a peer does not
 /// support pre-votes. Those epochs must not interrupt the real voters' election.
 #[test]
-fn epochs_of_an_emptied_voter_end_no_election() {
+fn epochs_of_a_wiped_voter_do_not_disrupt_an_election() {
     let record = record_of(&[1, 2, 3]);
     let emptied = ReplicaKey { id: 2, ..key(9) };
     let mut replica = Replica::voter(1, None, 3);
@@ -509,7 +509,7 @@ fn epochs_of_an_emptied_voter_end_no_election() {
 }
 
 #[test]
-fn vote_of_an_empty_log_counts_unless_the_own_log_began_under_an_older_release() {
+fn vote_of_an_empty_voter_counts_unless_the_local_log_is_from_an_older_release() {
     for (joined_epoch, last_epoch, role) in [
         (1, None, Role::Candidate),
         (0, Some(Epoch(1)), Role::Candidate),
@@ -549,7 +549,7 @@ fn vote_of_an_empty_log_counts_unless_the_own_log_began_under_an_older_release()
 }
 
 #[test]
-fn only_voter_stores_its_id_before_its_first_record() {
+fn sole_voter_stores_its_history_id_before_its_first_record() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
     alone.raft.know_history(StoredHistory::default(), 1, DRAWN);
     let mut stored = None;
@@ -562,7 +562,7 @@ fn only_voter_stores_its_id_before_its_first_record() {
 }
 
 #[test]
-fn only_voter_that_was_restored_again_does_not_lead_while_voters_of_its_backup_call() {
+fn restored_sole_voter_does_not_lead_while_voters_of_its_backup_contact_it() {
     let mut alone = Replica::start(config(1, &[1]), 0, None, log_state(&[], 0));
     let history = |id| HistoryId { origin: 9, id };
     let stored = StoredHistory {
@@ -604,7 +604,7 @@ fn empty_log_takes_records_only_after_it_has_stored_the_epoch_of_its_leader() {
 /// A wiped node reuses its old directory id, and restarts after fetching only an old part of the
 /// log that lists it as the sole voter. It must not elect itself.
 #[test]
-fn only_voter_of_a_past_before_it_joined_does_not_lead() {
+fn sole_voter_of_a_voter_set_that_predates_its_join_does_not_lead() {
     for (joined, leads) in [(4, false), (1, true)] {
         let mut replica = Replica::voter(1, None, 3);
         replica.act(|raft, now, out| {
@@ -635,7 +635,7 @@ fn only_voter_of_a_past_before_it_joined_does_not_lead() {
 /// A voter was down while the voter set moved into the log and node 4 was added. It accepts node 4
 /// as candidate and leader only if it has already stored log version 1.
 #[test]
-fn voter_that_has_passed_the_gate_votes_for_a_voter_that_it_does_not_know() {
+fn voter_with_the_upgraded_log_version_votes_for_an_unknown_voter() {
     for (log_version, is_heard) in [(0, false), (1, true)] {
         let mut voter = Replica::voter(1, None, 3);
         voter

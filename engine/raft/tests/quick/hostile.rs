@@ -362,7 +362,7 @@ impl Victim {
 /// Conformance 156. Checks that random and invalid messages never make a replica panic, in any
 /// role.
 #[test]
-fn no_message_stops_a_replica() {
+fn arbitrary_messages_never_crash_a_replica() {
     let (mut roles, mut replacements) = (Vec::new(), 0);
     for seed in 0..800 {
         let mut chance = Chance(seed * 7_919 + 1);

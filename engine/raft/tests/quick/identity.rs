@@ -117,7 +117,7 @@ fn fetch_with_another_directory_is_refused_and_acknowledges_nothing() {
 }
 
 #[test]
-fn new_directory_takes_over_when_the_old_one_is_silent_and_all_others_know_of_it() {
+fn new_directory_replaces_a_silent_one_once_all_other_voters_know_it() {
     let mut leader = leader();
     fetch(&mut leader, &rightful(2), 4);
     fetch(&mut leader, &rightful(3), 4);
@@ -174,7 +174,7 @@ fn copied_directory_is_refused_while_the_first_process_lives() {
 }
 
 #[test]
-fn restarted_process_counts_as_soon_as_its_old_connection_is_closed() {
+fn restarted_process_is_accepted_once_its_old_connection_closes() {
     let mut leader = leader();
     let restarted = process(2, 2, 8);
     fetch(&mut leader, &rightful(2), 4);
@@ -199,7 +199,7 @@ fn restarted_process_that_lost_acknowledged_records_is_refused() {
 }
 
 #[test]
-fn vote_goes_to_one_start_of_a_directory() {
+fn vote_is_bound_to_one_process_start_of_a_directory() {
     let mut voter = Replica::voter(1, None, 3);
     voter.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
     assert!(vote(&mut voter, &rightful(2), 3).granted);
@@ -210,7 +210,7 @@ fn vote_goes_to_one_start_of_a_directory() {
 }
 
 #[test]
-fn stray_candidate_changes_neither_vote_nor_epoch() {
+fn impostor_candidate_changes_neither_vote_nor_epoch() {
     let mut voter = Replica::voter(1, None, 3);
     let known = Holder {
         id: 2,
@@ -224,7 +224,7 @@ fn stray_candidate_changes_neither_vote_nor_epoch() {
 }
 
 #[test]
-fn process_with_other_voters_is_refused_and_learns_of_no_leader() {
+fn process_with_a_different_voter_list_is_refused_and_not_told_the_leader() {
     let mut leader = leader();
     let other = Introduction {
         voters: vec![2],
@@ -258,7 +258,7 @@ fn candidate(holders: &[Holder]) -> Replica {
 }
 
 #[test]
-fn votes_of_strays_and_of_processes_with_other_voters_do_not_count() {
+fn votes_of_impostors_and_of_processes_with_different_voter_lists_are_ignored() {
     let known = Holder {
         id: 2,
         directory_id: DirectoryId([2; 16]),
@@ -301,7 +301,7 @@ fn vote_of_the_known_directory_counts_after_its_restart() {
 }
 
 #[test]
-fn follower_relies_on_the_leaders_word_once_it_is_stored() {
+fn follower_uses_the_leaders_voter_identity_table_once_it_is_stored() {
     let mut follower = Replica::voter(2, Some(3), 3);
     follower.act(|raft, now, _| raft.identify(now, rightful(1), &[]));
     let holders = vec![Holder {
@@ -328,7 +328,7 @@ fn follower_relies_on_the_leaders_word_once_it_is_stored() {
 /// A removed voter's stored identity must be deleted at startup. Otherwise it would lock out that
 /// node id if it returned with a new disk.
 #[test]
-fn start_has_the_holder_of_a_former_voter_removed_from_the_disk() {
+fn startup_deletes_the_stored_identity_of_a_removed_voter() {
     for (ids, must_store) in [([2, 3], false), ([2, 4], true)] {
         let holders = ids.map(|id| Holder {
             id,
@@ -362,7 +362,7 @@ fn answer_probes(replica: &mut Replica, process: &Introduction) {
 }
 
 #[test]
-fn only_a_response_to_a_later_probe_makes_a_second_process_a_clone() {
+fn second_process_is_a_clone_only_if_the_original_answers_a_later_probe() {
     let first = rightful(2);
     let second = process(2, 2, 8);
     for (is_probe_later, responder, expected) in [

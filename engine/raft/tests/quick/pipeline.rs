@@ -78,7 +78,7 @@ impl Follower {
 }
 
 #[test]
-fn follower_fetches_ahead_of_its_flushes_and_acknowledges_only_them() {
+fn follower_fetches_ahead_but_acknowledges_only_flushed_records() {
     let mut follower = Follower::new(3);
     assert_eq!(follower.acknowledged(), [5], "the first goes alone");
     follower.answer(0, &[batch(5, 8, 2)], Some(8));
@@ -94,7 +94,7 @@ fn follower_fetches_ahead_of_its_flushes_and_acknowledges_only_them() {
 }
 
 #[test]
-fn depth_follows_the_round_trip_and_each_flush_is_acknowledged() {
+fn pipeline_depth_follows_the_round_trip_time_and_each_flush_is_acknowledged() {
     let (mut follower, mut end) = (Follower::new(1), 5);
     for (round_trip_us, depth) in [
         (100, 1),
@@ -116,7 +116,7 @@ fn depth_follows_the_round_trip_and_each_flush_is_acknowledged() {
 }
 
 #[test]
-fn leader_that_knows_no_sessions_is_asked_as_kafka_does_it() {
+fn leader_without_pipelining_support_gets_plain_kafka_fetches() {
     let mut follower = Follower::new(3);
     for end in 6..9 {
         follower.answer(0, &[batch(end - 1, end, 2)], None);
@@ -127,7 +127,7 @@ fn leader_that_knows_no_sessions_is_asked_as_kafka_does_it() {
 }
 
 #[test]
-fn follower_begins_anew_when_an_answer_is_missing_or_the_leader_goes_on_elsewhere() {
+fn follower_restarts_its_session_after_a_missing_response_or_an_offset_mismatch() {
     let missing = |follower: &mut Follower| follower.answer(1, &[batch(9, 10, 2)], Some(10));
     let gap = |follower: &mut Follower| follower.answer(0, &[batch(9, 10, 2)], Some(10));
     let elsewhere = |follower: &mut Follower| follower.answer(0, &[], Some(9));
@@ -205,7 +205,7 @@ fn sent(leader: &mut Replica, token: RequestToken, end: i64) {
 }
 
 #[test]
-fn leader_goes_on_where_its_last_answer_ended_whatever_is_acknowledged() {
+fn leader_continues_from_its_last_response_regardless_of_acknowledgements() {
     let mut leader = leader_with_session();
     let first = leader.request(session(7, 0, at(4, 2)));
     let second = leader.request(session(7, 1, at(4, 2)));
@@ -228,7 +228,7 @@ fn leader_goes_on_where_its_last_answer_ended_whatever_is_acknowledged() {
 }
 
 #[test]
-fn newer_high_watermark_takes_one_fetch_of_a_session() {
+fn new_high_watermark_answers_only_one_fetch_of_a_session() {
     let mut leader = leader_with_session();
     let first = leader.request(session(7, 0, at(4, 2)));
     let others = [4, 4].map(|end| leader.request(session(7, 1, at(end, 2))));
@@ -243,7 +243,7 @@ fn newer_high_watermark_takes_one_fetch_of_a_session() {
 }
 
 #[test]
-fn fetch_of_an_ended_session_says_nothing() {
+fn fetch_from_an_ended_session_acknowledges_nothing() {
     let mut leader = leader_with_session();
     leader.request(session(7, 0, at(4, 2)));
     leader.request(session(8, 0, at(3, 1)));

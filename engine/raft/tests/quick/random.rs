@@ -72,7 +72,7 @@ fn run(seed: u64) -> (usize, usize) {
 /// Conformance 308, 309, 310, 311, 317, 318, 319, 320, 321, 322, 323, 324. Checks that runs with
 /// random faults preserve safety, and that commits resume once the faults stop.
 #[test]
-fn random_runs_keep_every_promise() {
+fn random_runs_preserve_all_safety_invariants() {
     let seeds = std::env::var("SEEDS").map_or(40, |seeds| seeds.parse().expect("a number"));
     let first = std::env::var("FIRST").map_or(0, |seed| seed.parse().expect("a number"));
     let mut epochs = 0;

@@ -57,7 +57,7 @@ fn idle_leader_is_confirmed_by_one_follower_without_a_write() {
 }
 
 #[test]
-fn rounds_share_the_next_request_and_never_one_in_flight() {
+fn confirmation_rounds_share_the_next_request_but_never_one_in_flight() {
     let mut cluster = quorum();
     let first = begin(&mut cluster);
     deliver_sent(&mut cluster);
@@ -73,7 +73,7 @@ fn rounds_share_the_next_request_and_never_one_in_flight() {
 }
 
 #[test]
-fn acknowledgement_confirms_only_if_its_record_is_younger_than_the_round() {
+fn acknowledgement_confirms_leadership_only_for_a_record_newer_than_the_round() {
     let mut cluster = quorum();
     assert!(cluster.append(1));
     let round = begin(&mut cluster);
@@ -88,7 +88,7 @@ fn acknowledgement_confirms_only_if_its_record_is_younger_than_the_round() {
 }
 
 #[test]
-fn replaced_leader_is_not_confirmed_within_its_lease() {
+fn deposed_leader_is_not_confirmed_within_its_lease() {
     let mut cluster = quorum();
     cluster.cut_off.push(1);
     let is_replaced = |cluster: &Cluster| (2..=3).any(|id| cluster.raft(id).role() == Role::Leader);
@@ -111,7 +111,7 @@ fn replaced_leader_is_not_confirmed_within_its_lease() {
 /// A wiped voter cannot confirm the leader, because it may have voted for another leader before it
 /// lost its disk.
 #[test]
-fn emptied_voter_confirms_nothing() {
+fn wiped_voter_cannot_confirm_leadership() {
     let mut cluster = quorum();
     cluster.add(2, &[], ElectionState::default());
     let node = cluster.nodes.get_mut(&2).expect("a replica");
@@ -129,7 +129,7 @@ fn emptied_voter_confirms_nothing() {
 }
 
 #[test]
-fn follower_that_lost_its_connection_is_left_to_its_election() {
+fn disconnected_follower_is_not_asked_to_confirm_leadership() {
     let mut cluster = quorum();
     cluster.break_connections(None, 1);
     begin(&mut cluster);

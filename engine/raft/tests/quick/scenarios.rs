@@ -75,7 +75,7 @@ const TIMEOUTS_MAX: u32 = 20;
 const TICKS_MAX: u32 = 200;
 
 #[test]
-fn replicas_behave_as_the_scenarios_say() {
+fn scenario_files_produce_their_expected_output() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
     let mut paths: Vec<_> = std::fs::read_dir(&directory)
         .expect("testdata is there")

@@ -69,26 +69,26 @@ fn assert_stands_after(replica: &mut Replica, ms: u64) {
 }
 
 #[test]
-fn follower_asks_for_quick_responses_and_stands_without_them() {
+fn follower_requests_short_fetch_waits_and_campaigns_when_the_leader_is_silent() {
     let mut replica = default_follower();
     assert!(matches!(&replica.take_sent()[0].2, Request::Fetch(fetch) if fetch.max_wait_ms == 100));
     assert_stands_after(&mut replica, 350);
 }
 
 #[test]
-fn timeout_of_an_operator_is_exact() {
+fn configured_fetch_timeout_is_used_exactly() {
     assert_stands_after(&mut follower(false, Some(Stamp::default())), 2_000);
 }
 
 #[test]
-fn leader_that_trusts_its_lease_gets_the_whole_timeout() {
+fn older_leader_that_relies_on_its_lease_gets_the_full_fetch_timeout() {
     for stamp in [None, Some(Stamp::of_older_release(1))] {
         assert_stands_after(&mut follower(true, stamp), 2_000);
     }
 }
 
 #[test]
-fn late_responses_add_time_up_to_the_timeout_and_for_a_minute() {
+fn late_responses_extend_failure_detection_up_to_the_fetch_timeout_for_a_minute() {
     let quiet = [100; 600];
     for (delays, ms) in [
         (vec![300], 950),
@@ -104,21 +104,21 @@ fn late_responses_add_time_up_to_the_timeout_and_for_a_minute() {
 }
 
 #[test]
-fn own_pause_is_no_silence() {
+fn local_process_pause_is_not_mistaken_for_leader_silence() {
     let mut replica = default_follower();
     replica.elapse(1_000);
     assert_stands_after(&mut replica, 125);
 }
 
 #[test]
-fn own_slow_disk_is_no_silence() {
+fn slow_local_disk_is_not_mistaken_for_leader_silence() {
     let mut replica = default_follower();
     respond(&mut replica, Some(Stamp::default()), &[batch(2, 3, 3)]);
     assert_stands_after(&mut replica, 2_000);
 }
 
 #[test]
-fn pause_after_a_refusal_is_no_delay() {
+fn backoff_after_an_error_does_not_count_as_response_delay() {
     let mut replica = default_follower();
     let (from, id, _) = replica.take_sent().pop().unwrap();
     let refusal = Response::Fetch(FetchResponse {

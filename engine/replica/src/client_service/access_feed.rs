@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_closed_node_opens_when_the_changes_that_it_has_fetched_are_committed() {
+    fn node_resumes_serving_once_its_fetched_acl_changes_are_committed() {
         let mut feed = AccessFeed::default();
         feed.published.is_unsure = true;
         feed.uncommitted.push_back((Offset(10), None));

@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn who_had_a_check_lets_others_go_first() {
+    fn validation_jobs_are_scheduled_fairly_across_connections() {
         let rules = BatchRules {
             bytes_max: 1,
             for_kraft: false,

@@ -62,7 +62,7 @@ mod tests {
     use std::collections::HashSet;
 
     #[test]
-    fn ids_are_not_negative_and_differ() {
+    fn producer_ids_are_nonnegative_and_distinct() {
         let (mut one, mut other) = (ProducerIds::new(1), ProducerIds::new(2));
         let ids: HashSet<i64> = (0..1000).flat_map(|_| [one.next(), other.next()]).collect();
         assert_eq!(ids.len(), 2000);

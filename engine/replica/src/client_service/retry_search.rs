@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn search_costs_at_most_twice_the_distance_of_its_batch_however_old_the_floor_is() {
+    fn search_reads_at_most_twice_the_distance_to_the_retried_batch() {
         for distance in 1..100 {
             let index = 10_000 - distance as i64;
             let mut search = search_for(&[index]);

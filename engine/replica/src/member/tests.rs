@@ -280,7 +280,7 @@ fn shutdown_waits_for_the_commit_of_appends_and_refuses_new_ones() {
 }
 
 #[test]
-fn shutdown_waits_for_a_slow_disk_and_an_absent_successor_only_for_a_time() {
+fn shutdown_wait_for_a_slow_disk_or_absent_successor_is_bounded() {
     let mut harness = Harness::leader(3);
     harness.produce();
     harness.member.stop(harness.now);
@@ -298,7 +298,7 @@ fn shutdown_waits_for_a_slow_disk_and_an_absent_successor_only_for_a_time() {
 }
 
 #[test]
-fn second_signal_skips_the_hand_over_and_still_seals_the_log() {
+fn second_signal_skips_the_leadership_transfer_and_still_seals_the_log() {
     for has_begun in [false, true] {
         let mut harness = Harness::leader(3);
         harness.produce();
@@ -340,7 +340,7 @@ fn failed_disk_ends_the_member_without_sealing_the_log() {
 }
 
 #[test]
-fn holders_of_voter_ids_are_stored_again_after_a_full_disk() {
+fn voter_identity_table_write_is_retried_after_a_full_disk() {
     let mut harness = Harness::leader(3);
     let replica = &mut harness.member.replica;
     replica.on_introduced(harness.now, 2, &introduction(2));

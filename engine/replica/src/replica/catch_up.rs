@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_gives_way_to_clients_and_still_catches_up() {
+    fn lagging_replica_is_throttled_for_clients_and_still_catches_up() {
         let beside_few = sent_in_a_second(100) / MIB;
         assert!((31..=34).contains(&beside_few), "{beside_few} MiB");
         let beside_many = sent_in_a_second(100_000) / MIB;
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_fast_disk_raises_a_rate_that_follows_the_disk() {
+    fn adaptive_catch_up_rate_rises_only_on_a_fast_disk() {
         let mib_per_s = |rate, flushes_us: [u64; 2]| {
             let mut catch_up = CatchUp::new(rate);
             for micros in flushes_us {
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_distant_replica_gets_as_much() {
+    fn high_latency_replica_gets_the_full_catch_up_rate() {
         let mut catch_up = CatchUp::<()>::new(BYTES_PER_S);
         let mut sent = 0;
         for ms in 0..1000 {
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_replica_got_before_clients_came_is_not_held_against_it() {
+    fn bytes_sent_before_clients_were_active_do_not_count_against_the_rate_limit() {
         let mut catch_up = CatchUp::new(BYTES_PER_S);
         catch_up.on_sent(1000 * MIB);
         let now = Instant(0).plus_ms(1000);

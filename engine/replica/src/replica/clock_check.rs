@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn jump_of_the_own_clocks_moves_no_agreed_time() {
+    fn local_clock_jump_does_not_move_the_agreed_time() {
         assert_eq!(
             Agreed(9_000).capped_at(vec![4_000, 5_000], 2),
             Agreed(5_000)

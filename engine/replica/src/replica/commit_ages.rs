@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn idle_time_counts_until_a_new_leadership_restarts_the_age() {
+    fn commit_age_includes_idle_time_and_restarts_with_a_new_leadership() {
         let mut ages = new_leader();
         run(&mut ages, 86_400_000, |_| {});
         assert_eq!(ages.age_ms(Offset(0)), 86_400_000);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_stuck_writes_and_pauses_do_not_count() {
+    fn commit_age_excludes_refusals_stalled_writes_and_pauses() {
         let faults: [fn(&mut Sample); 3] = [
             |sample| sample.accepts_writes = false,
             |sample| sample.log_end = Offset(2),
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn ages_of_a_busy_day_are_close_lower_bounds_in_fixed_memory() {
+    fn commit_ages_over_a_busy_day_are_tight_lower_bounds_in_fixed_memory() {
         let mut ages = new_leader();
         run(&mut ages, 86_400_000, commit_one);
         assert_eq!(ages.marks.capacity(), MARKS_MAX);

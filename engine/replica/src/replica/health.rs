@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn follower_at_a_steady_short_distance_counts_as_caught_up() {
+    fn follower_with_a_small_steady_lag_counts_as_caught_up() {
         assert_eq!(age_ms(0), Some(0));
         assert_eq!(age_ms(2_000), Some(2_000));
         assert!(age_ms(11_000) > Some(CAUGHT_UP_WITHIN_MS));

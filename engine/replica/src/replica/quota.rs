@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn the_alarm_comes_at_nine_tenths_and_the_end_at_all_of_it() {
+    fn quota_warns_at_90_percent_and_is_exhausted_at_100() {
         let max = Some(1000);
         assert_eq!(level(899, max), QuotaLevel::Ample);
         assert_eq!(level(900, max), QuotaLevel::Alarm);

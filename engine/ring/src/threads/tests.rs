@@ -70,7 +70,7 @@ fn receives_of_one_socket_end_in_order() {
     }
 }
 
-fn a_listener_with_more_than_one_go_takes_is_emptied() {
+fn backlog_larger_than_one_accept_batch_is_drained() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let clients: Vec<_> = (0..120)
@@ -86,7 +86,7 @@ fn a_listener_with_more_than_one_go_takes_is_emptied() {
     assert!(all);
 }
 
-fn a_broken_chain_flushes_nothing_and_ends_whole() {
+fn broken_chain_skips_its_flush_and_completes_every_op() {
     let read_only = Arc::new(OwnedFd::from(
         std::fs::File::open("/proc/self/exe").unwrap(),
     ));
@@ -132,8 +132,8 @@ pub(crate) fn all() -> Vec<crate::harness::Trial> {
     tests![NOTHING:
         a_descriptor_number_that_is_used_again_is_watched_again,
         receives_of_one_socket_end_in_order,
-        a_listener_with_more_than_one_go_takes_is_emptied,
-        a_broken_chain_flushes_nothing_and_ends_whole,
+        backlog_larger_than_one_accept_batch_is_drained,
+        broken_chain_skips_its_flush_and_completes_every_op,
         a_ring_without_disk_operations_has_no_threads,
     ]
 }

@@ -183,7 +183,7 @@ fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
     assert!(ring.backlog.is_empty() && ring.bounded_in_flight == 0);
 }
 
-fn an_interrupted_receive_is_made_again_with_its_buffer() {
+fn interrupted_receive_is_retried_with_its_buffer() {
     let (ours, theirs) = std::os::unix::net::UnixStream::pair().unwrap();
     let (mut ring, socket) = (tiny(), Arc::new(OwnedFd::from(theirs)));
     ring.recv(&socket, Vec::with_capacity(100), 7);
@@ -309,7 +309,7 @@ fn completions_beyond_the_queue_are_fetched_from_the_kernel() {
     );
 }
 
-fn turn_refuses_half_a_chain() {
+fn incomplete_linked_chain_is_refused() {
     crate::harness::assert_panics("waits for its last operation", || {
         let mut ring = tiny();
         ring.write(&scratch_file(), 0, block(1), 1, true);
@@ -458,13 +458,13 @@ pub(crate) fn all() -> Vec<crate::harness::Trial> {
         failed_enter_keeps_the_operation_and_its_buffer,
         every_operation_ends_once_though_every_third_enter_fails,
         every_flush_ends_though_its_submission_fails_and_the_queue_is_full,
-        an_interrupted_receive_is_made_again_with_its_buffer,
+        interrupted_receive_is_retried_with_its_buffer,
         chain_is_never_cut_by_a_full_submission_queue,
         broken_chain_flushes_nothing,
         disk_operations_never_exceed_the_completion_queue,
         late_write_of_an_old_wake_up_does_not_swallow_the_next,
         completions_beyond_the_queue_are_fetched_from_the_kernel,
-        turn_refuses_half_a_chain,
+        incomplete_linked_chain_is_refused,
         cancelling_what_was_not_submitted_gives_the_buffer_back,
         a_sleep_ends_at_the_earliest_deadline_and_timers_serve_many_sleeps,
     ]

@@ -15,15 +15,15 @@ pub fn all() -> Vec<crate::harness::Trial> {
         random_writes_give_the_file_that_pwrite_gives,
         reads_return_what_was_written_and_end_at_the_end,
         failed_write_returns_its_buffer_and_its_errno,
-        short_write_is_told_and_breaks_its_chain,
+        short_write_is_reported_and_breaks_its_chain,
         dropping_the_ring_waits_for_its_writes,
-        registered_buffers_and_files_write_what_others_write,
+        registered_buffers_and_files_write_like_unregistered_ones,
     ]
 }
 
 pub fn of_io_uring() -> Vec<crate::harness::Trial> {
     tests![IO_URING:
-        disk_threads_serve_a_kernel_ring_as_well,
+        disk_thread_pool_also_works_with_io_uring,
     ]
 }
 
@@ -105,7 +105,7 @@ fn random_writes_give_the_file_that_pwrite_gives(engine: Engine) {
     assert!(read("ring") == read("calls"));
 }
 
-fn registered_buffers_and_files_write_what_others_write(engine: Engine) {
+fn registered_buffers_and_files_write_like_unregistered_ones(engine: Engine) {
     let dir = scratch();
     let open = |name: &str| shared(open_direct(&dir.path().join(name)));
     let (mut ring, files) = (ring(engine, 8), [open("0"), open("1"), open("2")]);
@@ -202,7 +202,7 @@ fn file_that_is_full() -> Arc<OwnedFd> {
     shared(file)
 }
 
-fn short_write_is_told_and_breaks_its_chain(engine: Engine) {
+fn short_write_is_reported_and_breaks_its_chain(engine: Engine) {
     let file = file_that_is_full();
     let mut ring = ring(engine, 8);
     let two_blocks = AlignedBuf::zeroed(2 * BLOCK as usize);
@@ -242,7 +242,7 @@ fn dropping_the_ring_waits_for_its_writes(engine: Engine) {
     );
 }
 
-fn disk_threads_serve_a_kernel_ring_as_well() {
+fn disk_thread_pool_also_works_with_io_uring() {
     let dir = scratch();
     let file = shared(open_direct(&dir.path().join("file")));
     let mut ring = Ring::new(&quorate_ring::RingConfig {

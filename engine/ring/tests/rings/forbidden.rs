@@ -100,7 +100,7 @@ fn other_failures_keep_their_reason() {
     );
 }
 
-fn kernel_without_a_flag_is_told_by_the_flags_name() {
+fn unsupported_setup_flag_is_named_in_the_error() {
     // EINVAL to every set-up is what a kernel without any of our flags answers.
     let message = message_in_child(&format!("setup {}", libc::EINVAL));
     assert!(
@@ -109,7 +109,7 @@ fn kernel_without_a_flag_is_told_by_the_flags_name() {
     );
 }
 
-fn probe_and_new_succeed_here() {
+fn probe_and_ring_creation_succeed_on_this_host() {
     probe().unwrap();
     let ring: Result<Ring, RingError> = Ring::new(&RingConfig {
         engine: Engine::Uring,
@@ -123,7 +123,7 @@ pub fn all() -> Vec<crate::harness::Trial> {
     tests![IO_URING:
         refusal_by_a_seccomp_filter_names_cause_and_remedy,
         other_failures_keep_their_reason,
-        kernel_without_a_flag_is_told_by_the_flags_name,
-        probe_and_new_succeed_here,
+        unsupported_setup_flag_is_named_in_the_error,
+        probe_and_ring_creation_succeed_on_this_host,
     ]
 }

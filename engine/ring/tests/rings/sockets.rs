@@ -16,16 +16,16 @@ pub fn all() -> Vec<crate::harness::Trial> {
     on_both_engines![
         echo_returns_what_each_client_sent,
         tiny_ring_serves_more_connections_than_its_queues_hold,
-        connect_reaches_a_listener_and_hears_a_refusal,
+        connect_reaches_a_listener_or_reports_a_refusal,
         connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled,
-        received_bytes_go_behind_those_already_there,
+        receive_appends_to_the_buffer,
         quiet_sends_into_a_full_socket_lose_nothing,
         large_send_goes_in_parts_and_loses_nothing,
-        quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over,
+        quiet_send_is_reported_with_the_next_completion_or_timeout,
         send_to_a_closed_connection_is_an_error_not_a_signal,
         cancelled_receive_gives_its_buffer_back_and_others_go_on,
         cancelled_accept_ends_and_can_begin_again,
-        dropping_the_ring_takes_its_receives_and_accepts_back,
+        dropping_the_ring_cancels_its_receives_and_accepts,
     ]
 }
 
@@ -155,7 +155,7 @@ fn tiny_ring_serves_more_connections_than_its_queues_hold(engine: Engine) {
     clients.join().unwrap();
 }
 
-fn connect_reaches_a_listener_and_hears_a_refusal(engine: Engine) {
+fn connect_reaches_a_listener_or_reports_a_refusal(engine: Engine) {
     let (listener, address) = listen();
     let mut ring = ring(engine, 8);
     ring.accept(&listener, 1);
@@ -234,7 +234,7 @@ fn connect_that_nobody_answers_ends_when_it_is_shut_down_or_cancelled(engine: En
     ends(&mut ring, &|ring, _| ring.cancel_all_of(1));
 }
 
-fn received_bytes_go_behind_those_already_there(engine: Engine) {
+fn receive_appends_to_the_buffer(engine: Engine) {
     let (ours, socket) = pair();
     let mut ring = ring(engine, 8);
     let mut buf = Vec::with_capacity(6);
@@ -250,7 +250,7 @@ fn received_bytes_go_behind_those_already_there(engine: Engine) {
     assert_eq!(buf, &b"abcdefghijklmnop"[..capacity]);
 }
 
-fn quiet_send_is_told_with_what_comes_next_or_when_the_wait_is_over(engine: Engine) {
+fn quiet_send_is_reported_with_the_next_completion_or_timeout(engine: Engine) {
     let users = |out: &[Completion]| out.iter().map(|done| done.user).collect::<Vec<_>>();
     let (mut ours, socket) = pair();
     let mut ring = ring(engine, 8);
@@ -411,7 +411,7 @@ fn cancelled_accept_ends_and_can_begin_again(engine: Engine) {
     ));
 }
 
-fn dropping_the_ring_takes_its_receives_and_accepts_back(engine: Engine) {
+fn dropping_the_ring_cancels_its_receives_and_accepts(engine: Engine) {
     let ((ours, socket), (listener, address)) = (pair(), listen());
     let mut ring = ring(engine, 8);
     ring.recv(&socket, Vec::with_capacity(100), 1);

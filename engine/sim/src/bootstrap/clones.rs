@@ -124,7 +124,7 @@ mod tests {
     use crate::bootstrap::plain_scenario;
 
     #[test]
-    fn clones_that_forget_their_refusal_cost_committed_records() {
+    fn clones_that_ignore_their_marker_lose_committed_records() {
         let loses_records = |seed| {
             let rng = &mut Rng::new(seed);
             let trace = &mut Trace::new(false);

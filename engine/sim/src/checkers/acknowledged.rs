@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgement_of_what_is_not_committed_is_found() {
+    fn acknowledgement_of_an_uncommitted_batch_is_detected() {
         let mut acknowledged = sent(Outcome::Unknown);
         let committed = log(&[entry(0, 2, 1, 7)]);
         assert!(
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_moved_and_doubled_batches_are_found() {
+    fn lost_moved_and_duplicated_batches_are_detected() {
         let acknowledged = sent(Outcome::Acknowledged(Offset(0)));
         assert_eq!(acknowledged.on_final(&log(&[entry(0, 2, 1, 7)])), Ok(()));
         assert!(acknowledged.on_final(&log(&[])).is_err());
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn numbered_batches_out_of_their_order_are_found() {
+    fn reordered_idempotent_batches_are_detected() {
         let mut acknowledged = Acknowledged::default();
         acknowledged.on_sent_in_order(OpId(1), 7, 0);
         acknowledged.on_sent_in_order(OpId(2), 8, 0);
@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn refused_and_invented_batches_are_found() {
+    fn refused_or_never_sent_batches_in_the_log_are_detected() {
         let refused = sent(Outcome::Refused);
         assert!(refused.on_final(&log(&[entry(0, 2, 1, 7)])).is_err());
         assert!(refused.on_final(&log(&[entry(0, 2, 1, 6)])).is_err());

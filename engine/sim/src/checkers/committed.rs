@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_without_a_flushed_majority_is_found() {
+    fn commit_without_a_flushed_majority_is_detected() {
         let disks = [disk(1, &two(), 2), disk(2, &two(), 1), disk(3, &[], 0)];
         let mut committed = Committed::default();
         let own = log(&two());
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn high_watermark_that_falls_or_splits_a_batch_is_found() {
+    fn high_watermark_that_falls_or_splits_a_batch_is_detected() {
         let disks = [disk(1, &two(), 2)];
         let mut committed = Committed::default();
         let own = log(&two());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn other_committed_record_is_found_whoever_has_it() {
+    fn conflicting_committed_record_is_detected_on_any_node() {
         let disks = [disk(1, &two(), 2)];
         let mut committed = Committed::default();
         committed

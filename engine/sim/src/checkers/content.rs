@@ -45,7 +45,7 @@ mod tests {
     use quorate_raft::Offset;
 
     #[test]
-    fn second_content_of_any_offset_is_found() {
+    fn two_different_batches_at_one_offset_are_detected() {
         let mut contents = Contents::default();
         contents.on_batch(1, entry(4, 7, 2, 9)).unwrap();
         assert_eq!(contents.on_batch(2, entry(4, 7, 2, 9)), Ok(()));

@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn crash_may_take_the_unflushed_and_nothing_else() {
+    fn crash_may_lose_only_unflushed_batches() {
         let all: Vec<Entry> = three().appended().entries().to_vec();
         assert_eq!(three().on_recovered(log(&all)), Ok(()));
         assert_eq!(three().on_recovered(log(&all[..2])), Ok(()));
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_of_a_history_that_was_cut_is_found() {
+    fn recovery_of_a_truncated_batch_is_detected() {
         let all: Vec<Entry> = three().appended().entries().to_vec();
         let mut cut = three();
         cut.on_cut(Offset(1));

@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn batch_that_was_known_before_the_one_in_front_of_it_was_sent_is_found() {
+    fn log_order_that_contradicts_real_time_order_is_detected() {
         assert_eq!(history(&[]), Ok(()), "nobody saw either");
         assert_eq!(history(&[(0, 25), (2, 20)]), Ok(()));
         let found = history(&[(2, 19)]);

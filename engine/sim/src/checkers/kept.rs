@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn replaced_policy_allows_nothing_more() {
+    fn superseded_policy_permits_no_further_removal() {
         let (delete, keep) = (
             policy(Cleanup::Delete, -1, 2_000),
             policy(Cleanup::Keep, -1, -1),
@@ -167,13 +167,13 @@ mod tests {
     }
 
     #[test]
-    fn size_limit_keeps_at_least_its_bytes() {
+    fn size_retention_must_keep_at_least_the_configured_bytes() {
         let (kept, _) = kept(&[policy(Cleanup::Delete, 250, -1), None, None, None, None]);
         assert_eq!(kept.removable(), Offset(2));
     }
 
     #[test]
-    fn compaction_ends_with_its_policy() {
+    fn compaction_is_not_allowed_after_its_policy_is_replaced() {
         let (compact, keep) = (
             policy(Cleanup::Compact, -1, -1),
             policy(Cleanup::Keep, -1, -1),

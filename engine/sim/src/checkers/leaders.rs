@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commit_of_an_older_epoch_alone_is_found() {
+    fn commit_without_a_record_of_the_current_epoch_is_detected() {
         let leaders = Leaders::default();
         let last = Some(entry(0, 2, 3, 7));
         assert_eq!(leaders.on_commit(1, Epoch(3), last), Ok(()));
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[test]
-    fn second_leader_of_an_epoch_is_found() {
+    fn second_leader_of_an_epoch_is_detected() {
         let mut leaders = Leaders::default();
         assert_eq!(leaders.on_leader(1, Epoch(3)), Ok(true));
         assert_eq!(leaders.on_leader(1, Epoch(3)), Ok(false));

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leader_without_a_majority_is_found_when_it_should_have_given_up() {
+    fn leader_that_fails_to_resign_without_a_majority_is_detected() {
         let mut leaderships = Leaderships::default();
         let ms = |ms| Instant::default().plus_ms(ms);
         let mut leads = |now, voter| {

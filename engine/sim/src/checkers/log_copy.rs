@@ -129,7 +129,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn gap_and_falling_epoch_are_found() {
+    fn offset_gap_and_decreasing_epoch_are_detected() {
         let mut log = log(&[entry(0, 2, 3, 7)]);
         assert!(log.push(1, entry(3, 4, 3, 8)).is_err());
         assert!(log.push(1, entry(1, 4, 3, 8)).is_err());
@@ -138,7 +138,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn batches_are_found_by_any_of_their_offsets() {
+    fn batch_lookup_works_by_any_of_its_offsets() {
         let log = log(&[entry(0, 2, 1, 7), entry(2, 5, 1, 8)]);
         assert_eq!(log.at(Offset(1)), Some(entry(0, 2, 1, 7)));
         assert_eq!(log.at(Offset(4)), Some(entry(2, 5, 1, 8)));
@@ -147,14 +147,14 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn cut_inside_a_batch_takes_the_batch() {
+    fn truncation_inside_a_batch_removes_the_whole_batch() {
         let mut log = log(&[entry(0, 2, 1, 7), entry(2, 5, 1, 8)]);
         assert_eq!(log.cut(Offset(4)), [entry(2, 5, 1, 8)]);
         assert_eq!(log.end(), Offset(2));
     }
 
     #[test]
-    fn logs_part_after_their_last_shared_batch() {
+    fn logs_diverge_after_their_last_shared_batch() {
         let a = log(&[entry(0, 2, 1, 7), entry(2, 5, 1, 8)]);
         let b = log(&[entry(0, 2, 1, 7), entry(2, 5, 1, 9)]);
         assert_eq!(a.parts_from(&b), Offset(2));

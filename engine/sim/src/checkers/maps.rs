@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn missed_tombstone_is_found_only_within_the_promised_time() {
+    fn missed_tombstone_is_a_violation_only_within_tombstone_retention() {
         assert_eq!(finish(&[0, 2], 3, 20), Ok(()));
         assert_eq!(finish(&[], 3, 20), Ok(()));
         assert!(finish(&[0], 3, 109).is_err());
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_or_older_value_is_found_at_any_time() {
+    fn missing_or_stale_value_is_always_a_violation() {
         assert_eq!(finish(&[1], 2, 500), Ok(()));
         assert!(finish(&[0], 2, 500).is_err());
         assert!(finish(&[], 2, 500).is_err());

@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_broken_promise_is_found() {
+    fn each_violated_proposal_guarantee_is_detected() {
         let mut all = Proposals::default();
         let [early, good, refused, fenced] =
             [None, None, None, Some(7)].map(|only| all.on_proposed(1, only, 0));

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn vote_that_is_told_before_it_is_written_is_found() {
+    fn vote_sent_before_it_is_persisted_is_detected() {
         let mut votes = Votes::default();
         let early = votes.on_told(1, Epoch(2), 3);
         assert_eq!(
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn second_vote_and_falling_epoch_are_found() {
+    fn second_vote_and_falling_epoch_are_detected() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn new_disk_may_stand_in_an_epoch_of_the_lost_one_but_not_lead() {
+    fn replacement_disk_may_campaign_but_not_lead_in_an_epoch_of_the_lost_disk() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn epoch_that_nobody_stood_for_is_found() {
+    fn epoch_without_a_candidate_is_detected() {
         let mut votes = Votes::default();
         let bare = |epoch, leader_id| ElectionState {
             epoch: Epoch(epoch),
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn leader_that_voted_for_another_is_found() {
+    fn leader_that_voted_for_another_is_detected() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn forgotten_vote_is_found_at_the_restart() {
+    fn forgotten_vote_is_detected_at_the_restart() {
         let mut votes = Votes::default();
         votes.on_persisted(3, voted(2, 3)).unwrap();
         votes.on_persisted(1, voted(2, 3)).unwrap();

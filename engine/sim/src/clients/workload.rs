@@ -292,7 +292,7 @@ mod tests {
     use quorate_format::check_produced;
 
     #[test]
-    fn batches_are_what_a_node_accepts_and_never_alike() {
+    fn generated_batches_are_valid_and_unique() {
         let mut batches = Batches::new(Rng::new(3));
         let made: Vec<Produced> = (0..50).map(|_| batches.next(1, 5)).collect();
         for produced in &made {

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_and_its_reading_belong_to_each_other_at_any_speed() {
+    fn clock_reading_and_true_time_convert_consistently_at_any_drift() {
         let mut rng = Rng::new(5);
         for _ in 0..200 {
             let mut clocks = Clocks::new(&mut rng, 10_000);

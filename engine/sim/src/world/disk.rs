@@ -83,7 +83,7 @@ mod tests {
     use quorate_storage::{DiskFile, OpenMode};
 
     #[test]
-    fn armed_crash_lets_exactly_the_operations_before_it_through() {
+    fn scheduled_crash_allows_exactly_the_operations_before_it() {
         let disk = SimDisk::new();
         let dir = Path::new("/d");
         disk.create_dir_all(dir).unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn disarmed_disk_works_on() {
+    fn disk_keeps_working_after_its_faults_are_cancelled() {
         let disk = SimDisk::new();
         let dir = Path::new("/d");
         disk.create_dir_all(dir).unwrap();

@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn cut_link_takes_one_direction_and_heals() {
+    fn link_cut_affects_one_direction_and_heals() {
         let mut network = network();
         network.cut(0, 1, 100);
         assert_eq!(network.transmit(99, 0, 1), Delivery::Vanishes);
@@ -403,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn slow_link_takes_one_direction() {
+    fn slow_link_affects_one_direction() {
         let mut network = network();
         network.slow_down(0, 1, 100);
         assert!(matches!(network.transmit(0, 0, 1), Delivery::Arrives(at) if at >= 500));
@@ -411,7 +411,7 @@ mod tests {
     }
 
     #[test]
-    fn half_open_connection_swallows_both_ways_until_it_is_made_anew() {
+    fn half_open_connection_drops_both_directions_until_reconnect() {
         let mut network = network();
         network.half_open(1);
         assert!(

@@ -475,14 +475,14 @@ mod tests {
     }
 
     #[test]
-    fn voters_are_known_by_their_first_request() {
+    fn relay_identifies_a_voter_by_its_first_request() {
         assert_eq!(peer_of(&first_request("raft-client-3")), Some(3));
         assert_eq!(peer_of(&first_request("rdkafka")), None);
         assert_eq!(peer_of(&first_request("raft-client-3")[..20]), None);
     }
 
     #[test]
-    fn what_is_sent_to_a_voter_that_is_cut_off_arrives_later() {
+    fn bytes_sent_to_an_isolated_voter_arrive_after_the_link_heals() {
         let (network, listener, address) = relayed();
         network.cut_off(2, [3]);
         let request = first_request("raft-client-3");

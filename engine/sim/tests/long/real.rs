@@ -27,13 +27,13 @@ fn real(arguments: &[&str]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn real_processes_keep_every_promise() {
+fn real_processes_satisfy_all_invariants() {
     let (code, said) = real(&["--minutes", "0.4"]);
     assert_eq!(code, Some(0), "{said}");
 }
 
 #[test]
-fn disks_that_forget_are_noticed() {
+fn loss_of_flushed_data_is_detected() {
     let (code, said) = real(&["--minutes", "0.3", "--forgetful-disks"]);
     assert_eq!(code, Some(SAFETY), "{said}");
 }

@@ -18,7 +18,7 @@ const SEEDS_MAX: u64 = 80;
 
 /// Conformance 308, 309, 310, 311, 313, 316, 317, 318, 319, 320, 323, 324.
 #[test]
-fn seeds_do_enough_and_break_no_promise() {
+fn seeds_reach_their_coverage_goals_without_violations() {
     let mut totals = Stats::default();
     let mut all_holds = HoldStats::default();
     for seed in 0..SEEDS_MAX {
@@ -94,7 +94,7 @@ fn reads_end_in_time_on_a_node_that_is_cut_off() {
 }
 
 #[test]
-fn same_seed_twice_tells_the_same_story() {
+fn same_seed_produces_the_same_trace() {
     let hash = |seed| run(Scenario::of(seed), false).trace_hash;
     for seed in [2, 8] {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
@@ -103,7 +103,7 @@ fn same_seed_twice_tells_the_same_story() {
 }
 
 #[test]
-fn nobody_is_elected_while_nothing_goes_wrong() {
+fn no_election_occurs_without_faults() {
     // For a full hour, run `cargo run --release -p quorate-sim -- --healthy --seeds 1`.
     let outcome = run(Scenario::healthy(4, 600 * S, false), false);
     assert_eq!(outcome.violation, None);
@@ -111,7 +111,7 @@ fn nobody_is_elected_while_nothing_goes_wrong() {
 }
 
 #[test]
-fn failing_run_is_made_smaller_and_still_fails() {
+fn shrunk_failing_run_still_fails() {
     let scenario = Scenario {
         voters: 5,
         observers: 2,
@@ -221,7 +221,7 @@ fn is_unrepaired(found: &Violation) -> bool {
 /// Injects the exposing fault more often than usual, to save time. `--mutants` uses unmodified
 /// scenarios.
 #[test]
-fn each_fault_shows_its_mistake_to_the_right_checker() {
+fn each_fault_exposes_its_mutant_to_the_expected_checker() {
     for (mutant, fault, is_expected) in PAIRS {
         let is_found = |seed: &u64| {
             let mut scenario = Scenario {
@@ -252,7 +252,7 @@ fn each_fault_shows_its_mistake_to_the_right_checker() {
 }
 
 #[test]
-fn mistakes_made_on_purpose_are_found() {
+fn injected_mutants_are_detected() {
     let is_left_out = |one: &Mutant| RARE.contains(one) || PAIRS.iter().any(|pair| pair.0 == *one);
     for mutant in Mutant::ALL.into_iter().filter(|one| !is_left_out(one)) {
         assert_found(mutant, 50);
@@ -260,7 +260,7 @@ fn mistakes_made_on_purpose_are_found() {
 }
 
 #[test]
-fn very_slow_votes_stall_only_voters_that_do_not_allow_for_them() {
+fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
     let violation = |mutant| {
         let scenario = Scenario {
             mutant,
@@ -274,7 +274,7 @@ fn very_slow_votes_stall_only_voters_that_do_not_allow_for_them() {
 }
 
 #[test]
-fn a_hold_that_never_ends_is_found_because_commits_stop() {
+fn endless_group_hold_is_detected_because_commits_stop() {
     let violation = |seed, holding| run_holding(Scenario::of(seed), holding, false).0.violation;
     let found = (0..50).find_map(|seed| Some((seed, violation(seed, Holding::NeverEnds)?)));
     let (seed, found) = found.expect("the mutant was not found");
@@ -283,7 +283,7 @@ fn a_hold_that_never_ends_is_found_because_commits_stop() {
 }
 
 #[test]
-fn rare_mistakes_are_found() {
+fn rare_mistakes_injected_as_mutants_are_detected() {
     for mutant in RARE {
         assert_found(mutant, 3_000);
     }
@@ -305,7 +305,7 @@ fn assert_found(mutant: Mutant, seeds: u64) {
 /// Runs seeds in which a fault precedes the first commit or corrupts a node without peers. They
 /// were chosen without the group hold, which changes the course of a run.
 #[test]
-fn operator_follows_the_manual_in_rare_cases() {
+fn documented_operator_procedures_resolve_rare_scenarios() {
     for seed in [
         400_004_858,
         400_006_739,

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_that_goes_on_holds_the_log_at_each_moment() {
+    fn running_backup_keeps_its_log_range_retained_throughout() {
         let (mut holds, at) = (RetentionHolds::default(), |ms| Instant(0).plus_ms(ms));
         for step in 0..20_u64 {
             let (ms, next) = (step * 3_000, Offset(step.cast_signed() * 100));

@@ -126,7 +126,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_quiet_state_is_saved_after_ten_minutes_or_one_second_per_megabyte() {
+    fn idle_state_is_snapshotted_after_ten_minutes_or_one_second_per_megabyte() {
         let minutes = [0, 600, 3_000, 12_000].map(|mb| check_after_ms(mb * 1_000_000) / 60_000);
         assert_eq!(minutes, [10, 10, 50, 200]);
     }

@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flood_keeps_the_state_busy_with_less_than_a_second_of_backlog() {
+    fn proposal_flood_saturates_the_state_machine_with_under_a_second_of_backlog() {
         for apply_ns in [20_000, 1_000_000, 5_000_000, 100_000_000] {
             let (applied, longest_ms) = flood(2, apply_ns);
             assert!(applied * apply_ns > 9_500_000_000, "{apply_ns}: {applied}");

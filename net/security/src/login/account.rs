@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     #[cfg(feature = "node")]
-    fn a_loop_logs_in_once_another_thread_has_hashed_the_password() {
+    fn event_loop_logs_in_after_a_worker_thread_hashes_the_password() {
         use crate::login::scram::{Credential, Hash, ServerExchange};
         let hash = Hash::Sha256;
         let credential = Credential::of_password(hash, "secret");

@@ -432,7 +432,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_escape_stands_for_an_equals_sign() {
+    fn equals_sign_in_a_user_name_must_be_escaped() {
         assert_eq!(unescaped("a=3D2C=2Cb").as_deref(), Ok("a=2C,b"));
         assert_eq!(unescaped("a\0b").as_deref(), Ok("a\0b"));
         assert!(unescaped("a=b").is_err());
@@ -440,7 +440,7 @@ mod tests {
 
     /// Checks the test vector from RFC 7677.
     #[test]
-    fn the_example_of_the_standard_comes_out() {
+    fn exchange_matches_the_rfc_test_vector() {
         let mut client = ClientExchange::new(Hash::Sha256, "user");
         client.nonce = "rOprNGfwEbeRWgbNEkqO".to_owned();
         client.bare = format!("n=user,r={}", client.nonce);
@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_clients_own_nonce_may_come_before_the_right_one() {
+    fn final_nonce_may_be_prefixed_only_with_the_clients_own_nonce() {
         for (before, is_taken) in [("own", true), ("other", false)] {
             let mut client = ClientExchange::new(Hash::Sha256, "a");
             (client.nonce, client.bare) = ("own".to_owned(), "n=a,r=own".to_owned());

@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_keeps_all_other_lines() {
+    fn editing_a_user_preserves_all_other_lines() {
         let credential = Credential::of_password(Hash::Sha256, "secret");
         let set = |name: &str| UserChange::Set(name.to_owned(), Hash::Sha256, credential.clone());
         let text = changed_users("# our users\r\n\n", &[set("alice"), set("Bob the builder")]);
@@ -238,7 +238,7 @@ mod tests {
     /// Checks that an unknown user's fake credential is stable and has a real user's iteration
     /// count. The count can vary, because release 0.2.0 chose a random one for each user.
     #[test]
-    fn a_user_who_is_not_there_looks_like_one_who_is() {
+    fn unknown_user_is_indistinguishable_from_an_existing_one() {
         let credential = Credential::of_salted(Hash::Sha256, b"x", b"salt", 5000);
         let users = Users::parse(&format!("SCRAM-SHA-256 {credential} alice")).unwrap();
         let of = |name| users.credential(name, Hash::Sha256);
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
+    fn invalid_line_is_named_in_the_error() {
         let credential = Credential::of_password(Hash::Sha512, "secret");
         let good = format!("scram-sha-512 {credential} a\n");
         assert!(Users::parse(&good).is_ok());

@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_matching_rule_names_the_owner() {
+    fn first_matching_rule_maps_the_subject_to_a_user() {
         let rules = "RULE:^CN=(.*?),OU=ServiceUsers.*$/$1/, \
                      RULE:^CN=(.*?),OU=(.*?),O=(.*?)$/$1@$2x/L,RULE:^.*[Cc][Nn]=([a-z.]*).*$/$1/U, \
                      DEFAULT";
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_match_there_is_no_name() {
+    fn subject_without_a_matching_rule_maps_to_no_user() {
         let rules = NameRules::parse("RULE:^CN=(.*)$/$1/").unwrap();
         assert_eq!(rules.map_subject("O=x"), None);
         let all = NameRules::parse("").unwrap();
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_faulty_rule_is_named() {
+    fn invalid_mapping_rule_is_named_in_the_error() {
         for text in ["RULE:^CN=(.*)$", "RULE:(/x/", "cn"] {
             assert!(NameRules::parse(text).is_err(), "{text}");
         }

@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_counts_as_people_write_it() {
+    fn common_spellings_of_a_principal_are_accepted() {
         for text in [
             "eve",
             "user: eve\t# left the team: it's over",
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_are_refused_and_count_in_quotes() {
+    fn likely_typos_in_a_principal_are_refused_unless_quoted() {
         for name in [
             "eve,User:bob",
             "eve, bob",

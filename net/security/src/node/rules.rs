@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_that_denies_wins() {
+    fn deny_rule_overrides_allow_rule() {
         let text = "allow All Topic * User:*\r\ndeny write topic:log * user:eve\n# nothing\n";
         let rules = rules(text);
         let may = |user, operation| may(&rules, user, Resource::Topic, operation);
@@ -394,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_and_writing_include_describing() {
+    fn read_and_write_permissions_imply_describe() {
         let rules =
             rules("allow READ,ALTER_CONFIGS topic:l* 127.0.0.1 a b\nallow READ topic:x * c");
         let may = |user, operation| may(&rules, user, Resource::Topic, operation);
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resource_without_any_rule_follows_the_setting() {
+    fn resource_without_acls_follows_the_allow_everyone_setting() {
         let mut rules = rules("allow READ topic * a");
         assert!(!may(&rules, "b", Resource::Cluster, Operation::Describe));
         rules.allows_without_rule = true;
@@ -434,7 +434,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_line_is_named() {
+    fn invalid_line_is_named_in_the_error() {
         for (text, part) in [
             ("allow READ topic *", "line 1: it is not allow|deny"),
             ("\npermit READ topic * a", "line 2: it is not"),

@@ -184,7 +184,7 @@ mod tests {
 
     /// Checks that certificate subjects are formatted exactly as Java formats them.
     #[test]
-    fn names_are_written_as_java_writes_them() {
+    fn subject_names_are_formatted_as_in_java() {
         let email = DnType::CustomDnType(vec![1, 2, 840, 113_549, 1, 9, 1]);
         let names = [
             (DnType::CountryName, "DE"),
@@ -207,7 +207,7 @@ mod tests {
     /// Checks that T61String and BMPString subjects are decoded as in Java 25, and that their older
     /// hex form is still available.
     #[test]
-    fn older_kinds_of_strings_are_texts_and_keep_their_former_names() {
+    fn legacy_asn1_strings_decode_as_text_and_keep_their_former_names() {
         for (value, subject, former) in [
             (
                 DnValue::TeletexString("a_b".try_into().unwrap()),
@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_counts_in_its_time() {
+    fn certificate_is_valid_only_within_its_validity_period() {
         let details = details(&[(DnType::CommonName, "n")]);
         assert_eq!(details.validity_error_at(details.not_before_s), None);
         let fault = |now_s| details.validity_error_at(now_s).unwrap().to_string();

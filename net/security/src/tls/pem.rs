@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_reads_alike_in_one_line_and_in_many() {
+    fn pem_block_parses_the_same_on_one_line_or_many() {
         let lines = "subject=x\r\n-----BEGIN CERTIFICATE-----\r\nAQID\r\nBAUG\r\n-----END \
                      CERTIFICATE-----\r\n";
         let line = lines.replace("\r\n", " ");
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn a_block_behind_the_mark_of_a_comment_does_not_count() {
+    fn commented_out_pem_block_is_ignored() {
         let block =
             |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----");
         for mark in ["#", "# ", "  # old: ", ";", "// "] {
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn a_faulty_text_says_what_is_wrong() {
+    fn invalid_pem_gets_a_descriptive_error() {
         for (text, part) in [
             ("-----BEGIN CERTIFICATE-----\nAQID", "ends before"),
             (

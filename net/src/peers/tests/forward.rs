@@ -84,7 +84,7 @@ impl Bench {
 }
 
 #[test]
-fn requests_share_a_link_but_none_waits_behind_a_change() {
+fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
     let (mut bench, mut leader) = (Bench::new(), Leader::new());
     let (describe, change) = (ApiKey::DescribeQuorum, ApiKey::RemoveRaftVoter);
     for (id, api) in [(1, describe), (2, describe), (3, change), (4, describe)] {

@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn tagged_field_must_fill_its_size() {
+    fn tagged_field_must_consume_its_declared_size() {
         // One tagged field, tag 0 of 5 bytes, of which its reader takes 4.
         let bytes = Bytes::from_static(&[1, 0, 5, 0, 0, 0, 1, 9]);
         let mut reader = Reader::new(&bytes);
@@ -369,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_are_bounded_over_the_whole_message() {
+    fn array_element_limit_applies_to_the_whole_message() {
         let bytes = Bytes::from(vec![0; 2 * ELEMENTS_MAX]);
         let mut reader = Reader::new(&bytes);
         reader.check_count(ELEMENTS_MAX - 1, 1, "a").unwrap();

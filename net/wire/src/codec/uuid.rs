@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn text_of_a_uuid_is_kafkas() {
+    fn uuid_text_encoding_matches_kafka() {
         let mut metadata_topic = [0; 16];
         metadata_topic[15] = 1;
         let id = Uuid(metadata_topic);
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn other_text_is_no_uuid() {
+    fn invalid_uuid_text_is_refused() {
         let too_long = "AAAAAAAAAAAAAAAAAAAAAQ==";
         let bits_beyond_the_end = "AAAAAAAAAAAAAAAAAAAAAB";
         let wrong_alphabet = "AAAAAAAAAAAAAAAAAAAA+A";

@@ -105,31 +105,31 @@ fn check(text: &str, frames_known: usize, frames_of_other_apis: usize) {
 }
 
 #[test]
-fn frames_of_kafkas_raft_client_survive() {
+fn frames_of_kafkas_raft_client_round_trip() {
     check(include_str!("../../testdata/raft_client.txt"), 41, 0);
 }
 
 #[test]
-fn frames_of_a_kafka_follower_survive() {
+fn frames_of_a_kafka_follower_round_trip() {
     check(include_str!("../../testdata/follower.txt"), 56, 0);
 }
 
 #[test]
-fn frames_of_kafkas_tools_survive() {
+fn frames_of_kafkas_tools_round_trip() {
     check(include_str!("../../testdata/tools.txt"), 50, 0);
 }
 
 #[test]
-fn frames_that_change_voters_survive() {
+fn frames_that_change_voters_round_trip() {
     check(include_str!("../../testdata/membership.txt"), 46, 0);
 }
 
 #[test]
-fn frames_of_every_version_survive() {
+fn frames_of_every_version_round_trip() {
     check(include_str!("../../testdata/versions.txt"), 540, 0);
 }
 
 #[test]
-fn frames_between_kafkas_nodes_survive() {
+fn frames_between_kafkas_nodes_round_trip() {
     check(include_str!("../../testdata/nodes.txt"), 10, 0);
 }

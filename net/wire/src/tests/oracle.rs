@@ -229,7 +229,7 @@ agrees! {
 }
 
 #[test]
-fn header_versions_agree_for_every_api_and_version() {
+fn header_versions_match_the_reference_codec_for_every_api_and_version() {
     for api in ApiKey::ALL.into_iter().filter(|api| *api < ApiKey::GetKey) {
         let known = theirs::ApiKey::try_from(api.code()).expect("they know it");
         for version in 0..=18 {
@@ -254,7 +254,7 @@ fn header_versions_agree_for_every_api_and_version() {
 }
 
 #[test]
-fn headers_agree() {
+fn headers_match_the_reference_codec() {
     for (api, version) in [
         (ApiKey::Fetch, 11),
         (ApiKey::Fetch, 12),

@@ -97,7 +97,7 @@ fn decode_response(
 }
 
 #[test]
-fn each_request_reads_as_with_a_fresh_codec() {
+fn template_decodes_each_request_like_a_fresh_codec() {
     let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
     let (mut chance, mut template, mut last, mut hits) =
         (Chance(1), Template::default(), empty(), [0; 2]);
@@ -140,7 +140,7 @@ fn each_request_reads_as_with_a_fresh_codec() {
 }
 
 #[test]
-fn each_response_reads_as_with_a_fresh_codec() {
+fn template_decodes_each_response_like_a_fresh_codec() {
     let (mut chance, mut last, mut hits) = (Chance(2), ApiResponse::empty(ApiKey::Vote), 0);
     for round in 0..2_000 {
         let (version, mut template) = (4 + round % 15, Template::default());

@@ -115,7 +115,7 @@ fn a_stream_that_is_cut_off_anywhere_is_refused() {
 }
 
 #[test]
-fn whatever_follows_the_stream_is_refused() {
+fn trailing_bytes_after_the_compressed_stream_are_refused() {
     let batch = plain(&[b"one one one one", b"two"]);
     for codec in all_codecs() {
         let stream = &compressed(codec, &batch)[BATCH_HEADER_BYTES..];
@@ -142,7 +142,7 @@ fn no_changed_bit_of_a_stream_panics() {
 }
 
 #[test]
-fn a_malformed_record_is_found_behind_every_codec() {
+fn malformed_record_is_detected_with_every_codec() {
     let batch = plain(&[b"one", b"two"]);
     let records = &batch[BATCH_HEADER_BYTES..];
     for codec in CODECS {
@@ -165,7 +165,7 @@ fn a_malformed_record_is_found_behind_every_codec() {
 }
 
 #[test]
-fn a_bomb_is_refused_at_the_limit() {
+fn decompression_bomb_is_refused_at_the_size_limit() {
     let zeros = vec![0; 7 * 1024 * 1024];
     let batch = plain(&[&zeros]);
     for codec in all_codecs() {
@@ -189,7 +189,7 @@ fn a_bomb_is_refused_at_the_limit() {
 }
 
 #[test]
-fn a_snappy_block_that_claims_more_than_it_can_hold_is_refused_unseen() {
+fn snappy_block_with_an_impossible_length_is_refused_before_decompression() {
     let batch = plain(&[b"one"]);
     // 4 GiB, then a literal of one byte.
     let claim = [0xff, 0xff, 0xff, 0xff, 0x0f, 0x00, 0x61];
@@ -231,7 +231,7 @@ fn a_zstandard_window_above_the_limit_is_refused() {
 }
 
 #[test]
-fn a_decompressor_is_as_good_as_new_after_a_fault() {
+fn decompressor_is_reusable_after_an_error() {
     let batch = plain(&[b"one one one one", b"two"]);
     let mut decompressor = Decompressor::new();
     for codec in all_codecs() {

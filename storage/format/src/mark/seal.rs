@@ -25,7 +25,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_mark_has_the_checksum_of_its_whole_block() {
+    fn fast_checksum_of_a_short_mark_equals_that_of_its_whole_block() {
         let mut block = [0; CRC_AT + 4];
         for used in 1..2 * SHORT_BYTES {
             block[used - 1] = used as u8 | 1;

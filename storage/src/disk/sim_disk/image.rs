@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn image_does_what_a_vector_does() {
+    fn image_behaves_like_a_byte_vector() {
         let mut image = Image::default();
         let mut content: Vec<u8> = Vec::new();
         let mut state = 7_usize;

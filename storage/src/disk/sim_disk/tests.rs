@@ -27,7 +27,7 @@ fn counter(start: u64) -> impl FnMut() -> u64 {
 }
 
 #[test]
-fn what_was_flushed_survives_and_the_rest_is_old_or_new_by_sector() {
+fn crash_keeps_flushed_data_and_leaves_other_sectors_old_or_new() {
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..200 {
         let (disk, file) = disk_with_file();
@@ -44,7 +44,7 @@ fn what_was_flushed_survives_and_the_rest_is_old_or_new_by_sector() {
 }
 
 #[test]
-fn a_name_that_was_not_flushed_can_be_lost() {
+fn unflushed_directory_entry_can_be_lost_in_a_crash() {
     let (mut kept, mut lost) = (0, 0);
     for seed in 0..50 {
         let (disk, _) = disk_with_file();
@@ -59,7 +59,7 @@ fn a_name_that_was_not_flushed_can_be_lost() {
 }
 
 #[test]
-fn a_failed_flush_is_never_made_good_by_a_later_one() {
+fn later_flush_does_not_persist_the_writes_of_a_failed_flush() {
     let (disk, file) = disk_with_file();
     file.write_at(&[3; 4096], 0).unwrap();
     disk.fail_flush(1);
@@ -72,7 +72,7 @@ fn a_failed_flush_is_never_made_good_by_a_later_one() {
 /// After a failed flush, a restarted node rewrites the affected bytes, truncates the file and
 /// flushes again. A later crash must not bring back the overwritten or truncated data.
 #[test]
-fn what_stands_over_a_failed_flush_or_was_cut_off_since_stays_as_it_is() {
+fn crash_does_not_revive_data_overwritten_or_truncated_after_a_failed_flush() {
     for seed in 0..50 {
         let (disk, file) = disk_with_file();
         file.write_at(&[3; 8192], 4096).unwrap();
@@ -90,7 +90,7 @@ fn what_stands_over_a_failed_flush_or_was_cut_off_since_stays_as_it_is() {
 }
 
 #[test]
-fn a_crashed_disk_answers_nothing_until_it_is_back() {
+fn crashed_disk_fails_all_operations_until_restarted() {
     let (disk, file) = disk_with_file();
     disk.crash_after(disk.operations());
     assert!(file.write_at(&[4; 4096], 0).is_err());
@@ -103,7 +103,7 @@ fn a_crashed_disk_answers_nothing_until_it_is_back() {
 }
 
 #[test]
-fn direct_files_refuse_what_is_not_aligned() {
+fn direct_io_refuses_unaligned_access() {
     let (disk, _) = disk_with_file();
     let file = disk.open(&dir().join("f"), OpenMode::Direct).unwrap();
     assert!(file.write_at(&[0; 100], 0).is_err());
@@ -112,7 +112,7 @@ fn direct_files_refuse_what_is_not_aligned() {
 }
 
 #[test]
-fn a_write_that_makes_its_file_longer_is_lost_with_the_new_length() {
+fn extending_write_is_lost_if_the_new_file_length_is_lost() {
     for keeps in [false, true] {
         let (disk, file) = disk_with_file();
         file.write_at(&[5; 4096], 8192).unwrap();
@@ -151,7 +151,7 @@ fn names_after(entries: EntryOrder, keeps_first: bool) -> Vec<String> {
 }
 
 #[test]
-fn entries_come_back_in_order_or_one_by_one() {
+fn directory_entries_survive_a_crash_in_order_or_independently() {
     assert_eq!(names_after(EntryOrder::Journal, false), ["a", "b"]);
     assert_eq!(names_after(EntryOrder::Any, false), ["a"]);
     for order in [EntryOrder::Journal, EntryOrder::Any] {
@@ -160,7 +160,7 @@ fn entries_come_back_in_order_or_one_by_one() {
 }
 
 #[test]
-fn a_renaming_is_never_kept_without_the_creation_of_what_it_renames() {
+fn rename_never_survives_a_crash_without_the_files_creation() {
     for entries in [EntryOrder::Journal, EntryOrder::Any] {
         for lost in 0..3 {
             let (disk, _) = disk_with_file();
@@ -182,7 +182,7 @@ fn a_renaming_is_never_kept_without_the_creation_of_what_it_renames() {
 }
 
 #[test]
-fn sectors_that_differ_from_nothing_are_not_asked_about() {
+fn crash_decides_only_about_sectors_that_changed() {
     let (disk, file) = disk_with_file();
     let mut data = [1; 8192];
     data[600] = 2;
@@ -203,7 +203,7 @@ fn sectors_that_differ_from_nothing_are_not_asked_about() {
 }
 
 #[test]
-fn a_flush_that_loses_or_lies_leaves_nothing_durable() {
+fn lost_or_falsely_acknowledged_flush_persists_nothing() {
     for fault in [FlushFault::Gone, FlushFault::Lost] {
         let (disk, file) = disk_with_file();
         file.write_at(&[3; 4096], 0).unwrap();
@@ -222,7 +222,7 @@ fn a_flush_that_loses_or_lies_leaves_nothing_durable() {
 }
 
 #[test]
-fn writes_can_be_short_lost_or_land_elsewhere() {
+fn writes_can_be_short_lost_or_misdirected() {
     let (disk, file) = disk_with_file();
     disk.put(&dir().join("g"), &[7; 4096]);
     disk.disturb_write(1, WriteFault::Short(100));
@@ -258,7 +258,7 @@ fn an_unreadable_block_fails_its_readers_until_it_is_written() {
 }
 
 #[test]
-fn a_full_disk_takes_nothing_new_and_lets_what_is_there_be_written_over() {
+fn full_disk_refuses_growth_but_allows_overwrites() {
     let (disk, file) = disk_with_file();
     assert_eq!(disk.used_room(), 8192);
     disk.limit_room(Some(8192));
@@ -273,7 +273,7 @@ fn a_full_disk_takes_nothing_new_and_lets_what_is_there_be_written_over() {
 }
 
 #[test]
-fn a_flipped_bit_is_in_every_image() {
+fn flipped_bit_appears_in_every_crash_image() {
     let (disk, _) = disk_with_file();
     disk.flip(&dir().join("f"), 17, 0x10);
     for disk in [disk.durable_only(), disk] {

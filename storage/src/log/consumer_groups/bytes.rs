@@ -99,7 +99,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_of_any_end_of_the_log_are_known_within_two_percent() {
+    fn size_of_any_log_suffix_is_estimated_within_two_percent() {
         const RECORDS: i64 = 1_000_000;
         let mut bytes = GroupBytes::default();
         (0..RECORDS).for_each(|offset| bytes.add(Offset(offset), 100));

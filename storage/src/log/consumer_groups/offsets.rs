@@ -88,7 +88,7 @@ mod tests {
     use quorate_raft::{Epoch, Offset};
 
     #[test]
-    fn many_commits_take_the_space_of_one_for_each_group() {
+    fn repeated_offset_commits_store_one_entry_per_group() {
         let mut offsets = GroupOffsets::default();
         for number in 0..1000 {
             let offset = CommittedOffset {

@@ -96,7 +96,7 @@ fn file_is_not_queued_if_its_directory_cannot_be_flushed() {
 }
 
 #[test]
-fn file_with_a_hard_link_stays_whole() {
+fn deleted_file_with_a_hard_link_is_not_truncated() {
     let log = Log::new();
     let file = log.create("old", 3 * MIB);
     fs::hard_link(log.path("old"), log.path("backup")).unwrap();
@@ -106,7 +106,7 @@ fn file_with_a_hard_link_stays_whole() {
 }
 
 #[test]
-fn file_with_a_reader_stays_whole_and_delays_no_other_file() {
+fn deleted_file_with_a_reader_is_not_truncated_and_delays_no_other_file() {
     let log = Log::new();
     log.create("old", 3 * MIB);
     log.create("other", 3 * MIB);
@@ -119,7 +119,7 @@ fn file_with_a_reader_stays_whole_and_delays_no_other_file() {
 }
 
 #[test]
-fn mapped_file_stays_whole_after_its_descriptor_is_closed() {
+fn mapped_file_is_not_truncated_after_its_descriptor_is_closed() {
     let log = Log::new();
     let file = log.create("old", 3 * MIB);
     let reader = FileDisk.open(&log.path("old"), OpenMode::Read).unwrap();
@@ -147,7 +147,7 @@ fn truncation_begins_when_the_nodes_own_read_has_ended() {
 }
 
 #[test]
-fn short_space_frees_new_and_queued_files_at_once() {
+fn low_disk_space_frees_new_and_queued_files_at_once() {
     let log = Log::new();
     log.create("old", 3 * MIB);
     log.create("new", 5 * MIB);
@@ -177,7 +177,7 @@ fn operation_without_space_or_descriptors_succeeds_after_freeing() {
 }
 
 #[test]
-fn steps_grow_with_the_backlog() {
+fn truncation_steps_grow_with_the_deletion_backlog() {
     let log = Log::new();
     log.create("old", 2048 * MIB);
     log.delete("old");
@@ -196,7 +196,7 @@ fn files_beyond_the_descriptor_allowance_are_freed_at_once() {
 }
 
 #[test]
-fn old_snapshots_are_queued() {
+fn old_snapshots_are_queued_for_gradual_deletion() {
     let log = Log::new();
     log.create("00000000000000000005-0000000001.checkpoint", 3 * MIB);
     crate::remove_older_snapshots(&FileDisk, log.dir.path(), quorate_raft::Offset(6)).unwrap();

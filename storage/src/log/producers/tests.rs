@@ -78,7 +78,7 @@ impl Log {
 }
 
 #[test]
-fn a_producer_begins_at_0_and_goes_on_without_a_gap() {
+fn producer_sequence_must_start_at_0_and_have_no_gap() {
     let mut log = Log::new(LIMITS);
     let gap = ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER;
     assert_eq!(
@@ -95,7 +95,7 @@ fn a_producer_begins_at_0_and_goes_on_without_a_gap() {
 }
 
 #[test]
-fn the_last_five_batches_are_found_again_and_older_ones_known_to_be_there() {
+fn duplicates_return_offsets_for_the_last_five_batches_and_older_ones_are_recognised() {
     let mut log = Log::new(LIMITS);
     for first in (0..14).step_by(2) {
         log.append(batch(7, 0, first, 2));
@@ -115,7 +115,7 @@ fn the_last_five_batches_are_found_again_and_older_ones_known_to_be_there() {
 }
 
 #[test]
-fn nothing_is_claimed_of_batches_before_the_first_that_was_seen() {
+fn batches_before_the_first_seen_one_are_not_reported_as_duplicates() {
     let mut log = Log::new(LIMITS);
     log.append(batch(7, 0, 100, 10));
     assert!(log.check(batch(7, 0, 90, 10)).is_err());
@@ -128,7 +128,7 @@ fn nothing_is_claimed_of_batches_before_the_first_that_was_seen() {
 }
 
 #[test]
-fn a_newer_epoch_begins_at_0_and_shuts_the_older_out() {
+fn newer_producer_epoch_starts_at_0_and_fences_the_older() {
     let mut log = Log::new(LIMITS);
     log.append(batch(7, 3, 0, 5));
     assert!(log.check(batch(7, 4, 5, 1)).is_err());
@@ -145,7 +145,7 @@ fn a_newer_epoch_begins_at_0_and_shuts_the_older_out() {
 }
 
 #[test]
-fn sequence_numbers_go_around_at_their_end() {
+fn sequence_numbers_wrap_around() {
     let mut log = Log::new(LIMITS);
     log.append(batch(7, 0, i32::MAX - 3, 2));
     assert_eq!(
@@ -162,7 +162,7 @@ fn sequence_numbers_go_around_at_their_end() {
 }
 
 #[test]
-fn what_lies_ahead_is_never_taken_for_known_however_much_is_known() {
+fn future_sequence_is_never_mistaken_for_a_duplicate_after_wraparound() {
     let mut log = Log::new(LIMITS);
     let count = 1 << 30;
     for round in 0..8_i32 {
@@ -179,7 +179,7 @@ fn what_lies_ahead_is_never_taken_for_known_however_much_is_known() {
 }
 
 #[test]
-fn the_producer_whose_last_batch_is_oldest_is_forgotten_and_may_go_on() {
+fn least_recently_used_producer_is_evicted_and_may_continue() {
     let mut log = Log::new(LIMITS);
     for id in [1, 2, 3, 1] {
         let first = if log.states.producers.knows(id) { 1 } else { 0 };
@@ -193,7 +193,7 @@ fn the_producer_whose_last_batch_is_oldest_is_forgotten_and_may_go_on() {
 }
 
 #[test]
-fn a_silent_producer_is_forgotten_after_its_time_and_may_go_on() {
+fn idle_producer_expires_and_may_continue() {
     let mut log = Log::new(LIMITS);
     log.append_at(10, batch(1, 0, 0, 1));
     log.append_at(60, batch(2, 0, 0, 1));
@@ -217,7 +217,7 @@ fn a_silent_producer_is_forgotten_after_its_time_and_may_go_on() {
 }
 
 #[test]
-fn control_batches_and_plain_producers_leave_no_trace() {
+fn control_batches_and_non_idempotent_producers_are_not_tracked() {
     let mut log = Log::new(LIMITS);
     let plain = BatchHeader {
         producer_id: -1,

@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_latest_record_of_each_key_is_read_however_few_keys_fit() {
+    fn only_the_latest_record_of_each_key_is_read_even_with_a_small_key_map() {
         let stored = [(0, "ab-a"), (4, "cdb"), (1 << 40, "ec-a")];
         let stored = stored.map(|(base, keys)| batch(base, keys, None));
         let late = (0..4).map(|n| (1 << 40) + n);

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_extra_time_of_a_group_beside_background_work_is_charged() {
+    fn background_work_is_charged_only_the_extra_latency_of_a_write_group() {
         let (budget, mut delays) = (DiskBudget::default(), Delays::default());
         let mut zeros_delay_ms = |bytes, ms, meanwhile: &dyn Fn()| {
             delays.on_start(&budget);

@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn scrub_rests_only_while_the_log_grows() {
+    fn scrub_pauses_only_while_the_log_grows() {
         let (budget, mut rest) = (DiskBudget::default(), ScrubThrottle::default());
         let read_beside = |appended| {
             budget.log_bytes.fetch_add(appended, Relaxed);

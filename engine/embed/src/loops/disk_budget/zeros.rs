@@ -148,13 +148,13 @@ mod tests {
     }
 
     #[test]
-    fn same_groups_get_zeros_on_a_fast_disk_and_none_on_a_slow_one() {
+    fn same_load_enables_zero_fill_on_a_fast_disk_but_not_on_a_slow_one() {
         assert!(!skips(&mut ZerosChoice::default(), 100, 200_000, 1));
         assert!(skips(&mut ZerosChoice::default(), 100, 200_000, 8));
     }
 
     #[test]
-    fn zeros_come_back_for_small_groups_for_a_quiet_log_and_on_a_faster_disk() {
+    fn zero_fill_resumes_for_small_groups_a_quiet_log_or_a_faster_disk() {
         let choice = &mut ZerosChoice::default();
         for (groups, bytes) in [(100, 20_000), (5, 200_000), (0, 0)] {
             assert!(skips(choice, 100, 200_000, 8));

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_in_the_wrong_cluster_only_if_a_majority_says_so_and_nobody_took_it() {
+    fn wrong_cluster_is_reported_only_if_a_majority_refuses_and_no_voter_accepts() {
         let refusal = answer(ErrorCode::INCONSISTENT_CLUSTER_ID);
         let mut stray = ClusterRefusals::default();
         // The same voter again, which is a bootstrap server as well.

@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn two_isolated_cpus_split_the_loops() {
+    fn two_isolated_cpus_give_the_raft_and_log_loops_separate_threads() {
         let split = "split [4, 6] reserved=4-7 unused=";
         assert_eq!(layout(&[0, 1], Some(&[4, 6]), |_| ()), split);
         assert_eq!(layout(&[0], Some(&[4, 6]), |_| ()), split);
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn the_placeholder_before_the_client_loops_is_not_reported_as_unused() {
+    fn placeholder_in_the_pinned_cpu_list_is_not_reported_as_unused() {
         let found = layout(&[0], Some(&[4, 5, 6, 7]), |inputs| {
             inputs.cores = Cores::Fused;
             inputs.client_loops = 1;
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn other_threads_keep_isolated_cpus_if_nothing_is_pinned_or_they_have_no_others() {
+    fn isolated_cpus_are_not_reserved_if_nothing_is_pinned_or_no_other_cpu_remains() {
         assert_eq!(
             layout(&[0, 4, 5], Some(&[]), |_| ()),
             "fused [] reserved= unused="

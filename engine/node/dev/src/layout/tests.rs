@@ -49,7 +49,7 @@ fn voters_have_the_documented_ports_and_one_cluster() {
 }
 
 #[test]
-fn another_number_of_voters_is_refused() {
+fn existing_quorum_refuses_a_different_voter_count() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 3);
     let asked = |voters| {
@@ -67,7 +67,7 @@ fn another_number_of_voters_is_refused() {
 }
 
 #[test]
-fn another_base_port_or_place_changes_all_files() {
+fn new_base_port_or_directory_regenerates_all_config_files() {
     let dir = tempfile::tempdir().unwrap();
     let old = dir.path().join("old");
     fs::create_dir(&old).unwrap();
@@ -88,7 +88,7 @@ fn another_base_port_or_place_changes_all_files() {
 }
 
 #[test]
-fn files_of_a_time_without_admin_listeners_get_one_unless_edited() {
+fn old_config_files_gain_an_admin_listener_unless_edited() {
     let dir = tempfile::tempdir().unwrap();
     create_quorum(dir.path(), 9092, 2);
     let without = |id: NodeId| {
@@ -131,7 +131,7 @@ fn an_edited_file_is_taken_as_it_is_and_never_overwritten() {
 }
 
 #[test]
-fn a_voter_that_lost_its_data_is_not_made_anew() {
+fn voter_that_lost_its_data_is_not_reformatted() {
     for lost in ["voter-1", "voter-2", "voter-2/__cluster_metadata-0"] {
         let dir = tempfile::tempdir().unwrap();
         create_quorum(dir.path(), 9092, 3);
@@ -146,7 +146,7 @@ fn a_voter_that_lost_its_data_is_not_made_anew() {
 }
 
 #[test]
-fn without_a_quorum_no_single_voter_runs() {
+fn running_a_single_voter_requires_an_existing_dev_quorum() {
     let dir = tempfile::tempdir().unwrap();
     for dir in [dir.path().to_owned(), dir.path().join("none")] {
         let fault = crate::only(&options(&dir), 1).unwrap_err();
@@ -159,7 +159,7 @@ fn without_a_quorum_no_single_voter_runs() {
 }
 
 #[test]
-fn settings_stay_through_a_new_port_and_reach_an_added_voter() {
+fn settings_survive_a_port_change_and_apply_to_an_added_voter() {
     let dir = tempfile::tempdir().unwrap();
     let cluster_id = create_quorum(dir.path(), 9092, 2).cluster_id;
     let set = |key: &str, value: &str| {

@@ -287,7 +287,7 @@ fn start(node: VotersBuilder, others: [u16; 2], more: &str) -> TestResult<Voters
 }
 
 #[test]
-fn kafka_and_quorate_answer_the_same_scripts_alike() -> TestResult {
+fn kafka_and_quorate_give_the_same_responses_to_the_same_scripts() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let silent = [0, 0].map(|port| TcpListener::bind(("127.0.0.1", port)).expect("a port"));
     let others = [0, 1].map(|index: usize| silent[index].local_addr().expect("it").port());

@@ -172,7 +172,7 @@ fn an_observer_of_kafkas_controller_shows_the_clusters_metadata() -> TestResult 
 
 /// Takes over a minute, because Kafka checks for removable metadata only once a minute.
 #[test]
-fn an_observer_catches_up_from_the_snapshot_of_a_cluster_with_a_shorter_log() -> TestResult {
+fn observer_catches_up_from_the_snapshot_of_a_kafka_cluster_with_a_trimmed_log() -> TestResult {
     let mut nodes = kafka_with_observer()?;
     let settings = "metadata.log.max.record.bytes.between.snapshots=200\n\
                     metadata.max.retention.ms=1000\n";

@@ -79,17 +79,17 @@ fn hand_over(quorum: &mut Quorum, number: usize) -> TestResult {
 }
 
 #[test]
-fn two_of_kafka_and_one_of_ours() -> TestResult {
+fn quorum_of_two_kafka_voters_and_one_quorate_voter_works() -> TestResult {
     move_leadership(&[Kind::Kafka, Kind::Kafka, Kind::Quorate])
 }
 
 #[test]
-fn one_of_kafka_and_two_of_ours() -> TestResult {
+fn quorum_of_one_kafka_voter_and_two_quorate_voters_works() -> TestResult {
     move_leadership(&[Kind::Kafka, Kind::Quorate, Kind::Quorate])
 }
 
 #[test]
-fn two_of_kafka_and_one_of_ours_over_tls() -> TestResult {
+fn quorum_of_two_kafka_voters_and_one_quorate_voter_works_over_tls() -> TestResult {
     let dir = scratch_dir();
     let mut certs = Command::new(QUORATE);
     certs
@@ -101,7 +101,7 @@ fn two_of_kafka_and_one_of_ours_over_tls() -> TestResult {
 }
 
 #[test]
-fn our_codecs_read_and_write_all_that_kafkas_nodes_say() -> TestResult {
+fn codecs_round_trip_all_messages_between_kafka_nodes() -> TestResult {
     let mut quorum = Quorum::start_tapped(&[Kind::Kafka, Kind::Kafka, Kind::Quorate])?;
     let load = Load::start_on(RAFT_TOPIC, &quorum.bootstrap(), 1);
     for number in [2, 3] {

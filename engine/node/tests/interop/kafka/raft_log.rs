@@ -92,7 +92,7 @@ fn append(client: &mut RawClient, count: usize) -> i64 {
 }
 
 #[test]
-fn a_log_goes_back_and_forth_between_quorate_and_kafka() -> TestResult {
+fn a_log_downgrades_and_forth_between_quorate_and_kafka() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voter = small_voter()?;
     let mut end = 0;
@@ -169,7 +169,7 @@ fn kill_in_a_roll(voter: &mut Voters) -> TestResult<i64> {
 }
 
 #[test]
-fn kafka_opens_a_log_whose_node_was_killed_in_a_roll() -> TestResult {
+fn kafka_opens_a_log_whose_node_was_killed_during_a_segment_roll() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voter = small_voter()?;
     let end = kill_in_a_roll(&mut voter)?;

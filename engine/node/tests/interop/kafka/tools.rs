@@ -140,7 +140,7 @@ fn kafkas_tools_log_in_and_show_the_access_rules() -> TestResult {
 }
 
 #[test]
-fn a_directory_that_kafkas_storage_tool_formatted_starts_under_us() -> TestResult {
+fn quorate_starts_on_a_directory_formatted_by_kafka_storage() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let mut voter = fixed_voter().configure()?;
     // Kafka's controllers have no client listeners.
@@ -157,7 +157,7 @@ fn a_directory_that_kafkas_storage_tool_formatted_starts_under_us() -> TestResul
 }
 
 #[test]
-fn kafkas_tool_shows_and_changes_how_much_of_the_log_is_kept() -> TestResult {
+fn kafka_tool_shows_and_changes_retention() -> TestResult {
     let kafka = Toolchain::Kafka.prepare();
     let voter = voter().start()?;
     let server = voter.address(1);

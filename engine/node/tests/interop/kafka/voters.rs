@@ -132,7 +132,7 @@ fn add_kafkas(quorum: &Quorum, leader: i32, id: i32) {
 /// Leaves a majority that consists of two Kafka voters and a Quorate voter that missed their
 /// addition.
 #[test]
-fn kafkas_nodes_that_we_added_elect_with_a_voter_that_has_missed_it() -> TestResult {
+fn added_kafka_voters_elect_a_leader_with_a_voter_that_missed_their_addition() -> TestResult {
     const OURS: [Kind; 3] = [Kind::Quorate; 3];
     let mut quorum = Quorum::start_observed(&OURS, &[Kind::Kafka, Kind::Kafka])?;
     let bootstrap = quorum.bootstrap();
@@ -158,7 +158,7 @@ fn kafkas_nodes_that_we_added_elect_with_a_voter_that_has_missed_it() -> TestRes
 }
 
 #[test]
-fn our_leader_is_removed_while_a_node_of_kafkas_votes() -> TestResult {
+fn quorate_leader_is_removed_from_a_quorum_with_a_kafka_voter() -> TestResult {
     let quorum = Quorum::start_observed(&[Kind::Quorate; 3], &[Kind::Kafka])?;
     let command = |arguments: &[&str]| quorum.client(arguments);
     run(command(&["quorum", "upgrade"]), "", WAIT_LIMIT).expect_success();

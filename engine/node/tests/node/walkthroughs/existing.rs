@@ -19,7 +19,7 @@ pub(super) fn configure(machine: &Machine, config: &str) {
 }
 
 #[test]
-fn a_quorum_from_files_outlives_its_first_voter_and_is_restored() -> TestResult {
+fn quorum_from_config_files_survives_losing_its_first_voter_and_is_restored() -> TestResult {
     let cluster = Arc::new(cluster()?);
     let mut voters = machines(&cluster, 4);
     let mut workstation = voters.remove(3);

@@ -35,7 +35,7 @@ fn with_true_offset(code: &str) -> String {
 }
 
 #[test]
-fn the_first_example_of_the_readme_keeps_a_value() -> TestResult {
+fn first_readme_example_stores_a_value() -> TestResult {
     let printed = on_new_dev(
         &with_true_offset(&blocks("README.md", "Quick start")[0].code),
         3,
@@ -46,7 +46,7 @@ fn the_first_example_of_the_readme_keeps_a_value() -> TestResult {
 }
 
 #[test]
-fn the_commands_of_the_page_on_keys_work() -> TestResult {
+fn documented_key_commands_work() -> TestResult {
     let [commands, switch] = ["Commands", "Switch conditions on"]
         .map(|section| blocks("docs/keys.md", section).remove(0).code);
     let printed = on_new_dev(&(with_true_offset(&commands) + &switch), 1)?;

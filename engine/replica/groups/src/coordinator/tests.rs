@@ -174,7 +174,7 @@ impl Harness {
 }
 
 #[test]
-fn second_member_waits_for_the_first_and_remains_after_its_session() {
+fn second_member_waits_for_the_first_and_stays_after_that_session_expires() {
     let mut harness = Harness::new();
     let old = harness.first();
     let second = harness.join("");
@@ -242,7 +242,7 @@ fn member_that_only_sends_heartbeats_is_removed_after_the_rebalance_timeout() {
 }
 
 #[test]
-fn restarted_member_with_a_fixed_id_keeps_its_part_and_fences_the_old_process() {
+fn restarted_static_member_keeps_its_assignment_and_fences_the_old_process() {
     for version in [5, 9] {
         let mut harness = Harness::new();
         let old = harness.send_join(version, joining("", Some("a"), &["range"]));
@@ -327,7 +327,7 @@ fn only_members_change_the_offset_of_a_group_with_members() {
 }
 
 #[test]
-fn full_space_is_taken_only_from_groups_that_were_unused_for_a_week() {
+fn full_offset_storage_evicts_only_groups_unused_for_a_week() {
     let mut harness = Harness::new();
     let outsider = JoinGroupResponse::default();
     assert_eq!(

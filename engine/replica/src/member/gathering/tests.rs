@@ -106,7 +106,7 @@ fn held_groups(script: &Script) -> usize {
 }
 
 #[test]
-fn two_groups_that_take_turns_merge_and_leave_with_their_last_append() {
+fn two_alternating_write_groups_merge_and_are_released_by_their_last_append() {
     for count in [2, 16, 64, 128] {
         let groups = run(&clients(count));
         let sizes = [4, 5].map(|index| groups[index].batches as u64);
@@ -119,7 +119,7 @@ fn two_groups_that_take_turns_merge_and_leave_with_their_last_append() {
 }
 
 #[test]
-fn a_lone_client_never_waits_even_after_an_occasional_writer() {
+fn single_client_is_never_held_even_after_an_occasional_writer() {
     let mut script = clients(1);
     assert_eq!(held_groups(&script), 0);
     script.independent_us = (1..20).map(|turn| turn * 100_137).collect();
@@ -127,7 +127,7 @@ fn a_lone_client_never_waits_even_after_an_occasional_writer() {
 }
 
 #[test]
-fn appends_that_depend_on_no_response_are_rarely_held() {
+fn open_loop_appends_are_rarely_held() {
     for mean_us in [25_u32, 100, 300, 700, 1_100, 5_000] {
         let regular = (0..50 * GROUPS as u64).map(|turn| turn * u64::from(mean_us));
         for independent_us in [regular.collect(), random_arrivals(mean_us.into())] {
@@ -147,7 +147,7 @@ fn appends_that_depend_on_no_response_are_rarely_held() {
 }
 
 #[test]
-fn a_client_that_leaves_delays_one_group_by_a_part_of_a_flush() {
+fn departed_client_delays_one_write_group_by_less_than_a_flush() {
     let groups = run(&Script {
         one_leaves_after: Some(100),
         ..clients(16)
@@ -158,7 +158,7 @@ fn a_client_that_leaves_delays_one_group_by_a_part_of_a_flush() {
 }
 
 #[test]
-fn slow_clients_and_large_loads_keep_their_overlapping_groups() {
+fn slow_clients_and_heavy_loads_keep_overlapping_write_groups() {
     let slow = Script {
         return_us: 900,
         ..clients(16)
@@ -171,7 +171,7 @@ fn slow_clients_and_large_loads_keep_their_overlapping_groups() {
 }
 
 #[test]
-fn holds_that_end_before_the_clients_return_become_rare() {
+fn group_holds_become_rare_if_they_expire_before_clients_return() {
     let fast_disk = Script {
         flush_us: 80,
         ..clients(4)

@@ -8,7 +8,7 @@ use quorate_raft::FetchResponse;
 
 /// A deposed leader may answer an old Fetch with a record that is never committed.
 #[test]
-fn policy_in_a_dropped_response_does_not_count() {
+fn cleanup_policy_in_a_dropped_fetch_response_is_not_applied() {
     let mut harness = Harness::leader(3);
     let voter = LoggedVoter {
         key: introduction(2).replica,

@@ -85,7 +85,7 @@ fn retry_of_a_refused_batch_gets_the_same_refusal_after_its_cause_has_ended() {
 }
 
 #[test]
-fn refused_sequence_with_other_content_is_a_new_batch() {
+fn refused_sequence_number_with_different_content_is_a_new_batch() {
     let mut harness = Harness::leader(1);
     assert_eq!(
         harness.produce_and_commit(1, [invalid(0), good(1)]),
@@ -96,7 +96,7 @@ fn refused_sequence_with_other_content_is_a_new_batch() {
 }
 
 #[test]
-fn next_batch_is_accepted_at_its_second_arrival_on_one_connection() {
+fn batch_after_a_refusal_is_accepted_when_resent_on_the_same_connection() {
     let mut harness = Harness::leader(1);
     assert_eq!(harness.produce_and_commit(1, [good(0)]), [OK]);
     let end = harness.appended;
@@ -115,7 +115,7 @@ fn next_batch_is_accepted_at_its_second_arrival_on_one_connection() {
 }
 
 #[test]
-fn producer_skips_several_refused_batches_and_their_copies_stay_refused() {
+fn producer_skips_several_refused_batches_and_their_retries_stay_refused() {
     let mut harness = Harness::leader(1);
     harness.set_full(true);
     assert_eq!(harness.produce_and_commit(1, [good(0)]), [FULL]);
@@ -191,7 +191,7 @@ fn final_error_is_held_back_if_the_leader_resigns_before_an_earlier_commit() {
 }
 
 #[test]
-fn success_of_a_later_batch_does_not_close_an_open_batch() {
+fn success_of_a_later_batch_does_not_resolve_an_earlier_one() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(
         harness.produce_and_commit(1, [good(1), invalid(2)]),
@@ -205,7 +205,7 @@ fn success_of_a_later_batch_does_not_close_an_open_batch() {
 }
 
 #[test]
-fn sequence_error_does_not_overtake_an_open_batch() {
+fn sequence_error_does_not_overtake_an_unresolved_batch() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(harness.produce_and_commit(1, [good(2)]), [RETRIABLE]);
     assert_eq!(
@@ -215,7 +215,7 @@ fn sequence_error_does_not_overtake_an_open_batch() {
 }
 
 #[test]
-fn open_batch_that_ended_elsewhere_holds_a_final_error_back_only_for_a_time() {
+fn batch_resolved_elsewhere_delays_a_final_error_only_temporarily() {
     let mut harness = Harness::with_open_batch();
     assert_eq!(harness.produce_and_commit(2, [good(0)]), [OK]);
     harness.advance_time(10_000);
@@ -225,7 +225,7 @@ fn open_batch_that_ended_elsewhere_holds_a_final_error_back_only_for_a_time() {
 }
 
 #[test]
-fn open_batch_that_keeps_failing_holds_a_final_error_back_for_good() {
+fn unresolved_batch_that_keeps_failing_delays_a_final_error_indefinitely() {
     let mut harness = Harness::leader(1);
     for _ in 0..5 {
         harness.pipeline(1, [good(0)]);

@@ -79,7 +79,7 @@ fn assert_not_held(harness: &Harness) {
 }
 
 #[test]
-fn a_driver_of_the_released_api_sees_no_hold() {
+fn group_hold_is_disabled_for_drivers_of_the_released_api() {
     let harness = leader_that_expects_a_client(false);
     assert_not_held(&harness);
     assert!(harness.appended > harness.flushed);

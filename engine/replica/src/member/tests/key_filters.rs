@@ -117,7 +117,7 @@ impl Filtering {
 }
 
 #[test]
-fn readers_take_turns_at_four_slices_and_a_watch_at_the_end_needs_no_turn() {
+fn filtered_readers_share_four_scan_slots_and_a_caught_up_watch_needs_none() {
     let mut leader = Filtering::new();
     (1..=50).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.fetch(51, 11, b"app/");
@@ -131,7 +131,7 @@ fn readers_take_turns_at_four_slices_and_a_watch_at_the_end_needs_no_turn() {
 }
 
 #[test]
-fn reader_without_a_turn_gets_a_response_after_a_second() {
+fn reader_without_a_scan_slot_gets_a_response_after_a_second() {
     let mut leader = Filtering::new();
     (1..=5).for_each(|connection| leader.fetch(connection, 1, b"app/"));
     leader.harness.now.instant = leader.harness.now.instant.plus_ms(1_000);
@@ -140,7 +140,7 @@ fn reader_without_a_turn_gets_a_response_after_a_second() {
 }
 
 #[test]
-fn quiet_prefix_gets_one_response_with_its_new_position() {
+fn watch_on_an_idle_prefix_gets_one_response_with_its_new_position() {
     let mut leader = Filtering::new();
     leader.fetch(1, 11, b"app/");
     (0..100).for_each(|_| leader.put("other", b""));
@@ -151,7 +151,7 @@ fn quiet_prefix_gets_one_response_with_its_new_position() {
 }
 
 #[test]
-fn slices_of_closed_connections_count_until_they_are_back() {
+fn filter_jobs_of_closed_connections_hold_their_slots_until_they_finish() {
     let mut leader = Filtering::new();
     for connection in 1..=20 {
         leader.fetch(connection, 1, b"app/");
@@ -165,7 +165,7 @@ fn slices_of_closed_connections_count_until_they_are_back() {
 }
 
 #[test]
-fn former_leader_tells_the_progress_of_a_filter_before_its_error() {
+fn former_leader_reports_filter_progress_before_its_error() {
     let mut leader = Filtering::new();
     leader.fetch(1, 1, b"app/");
     leader.fetch(2, 11, b"app/");

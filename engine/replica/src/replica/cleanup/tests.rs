@@ -56,7 +56,7 @@ fn tombstone_stays_while_any_voter_could_serve_its_value() {
 }
 
 #[test]
-fn quiet_log_compacts_and_keeps_tombstones_for_their_time_and_the_last_for_good() {
+fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
     let mut quorum = Quorum::new(COMPACT);
     for (key, bytes) in [
         ("a", 10),
@@ -131,7 +131,7 @@ fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
 }
 
 #[test]
-fn snapshot_that_ends_before_a_trim_under_way_replaces_no_damaged_one() {
+fn snapshot_older_than_a_running_trim_does_not_replace_a_damaged_one() {
     let mut quorum = Quorum::new(COMPACT);
     let (leader, damaged) = (quorum.leader(), quorum.follower());
     fill(&mut quorum);
@@ -155,7 +155,7 @@ fn snapshot_that_ends_before_a_trim_under_way_replaces_no_damaged_one() {
 }
 
 #[test]
-fn tombstones_stay_beside_a_voter_of_an_older_release() {
+fn tombstones_are_kept_while_a_voter_runs_an_older_release() {
     let mut quorum = Quorum::new(COMPACT);
     let old = quorum.follower();
     quorum.nodes[old].is_old = true;
@@ -189,21 +189,21 @@ fn keeps_all_after_catching_up(policy: &[&str], mutant: Option<CleanupMutant>) -
 }
 
 #[test]
-fn node_that_catches_up_deletes_nothing_by_a_replaced_policy() {
+fn lagging_node_deletes_nothing_under_a_superseded_policy() {
     holds_without(CleanupMutant::FollowerExpires, |mutant| {
         keeps_all_after_catching_up(DELETE, mutant)
     });
 }
 
 #[test]
-fn node_that_catches_up_compacts_nothing_by_a_replaced_policy() {
+fn lagging_node_compacts_nothing_under_a_superseded_policy() {
     holds_without(CleanupMutant::ReplacedPolicyUsed, |mutant| {
         keeps_all_after_catching_up(COMPACT, mutant)
     });
 }
 
 #[test]
-fn snapshot_for_a_policy_stops_when_that_is_replaced() {
+fn snapshot_is_cancelled_when_its_policy_is_replaced() {
     let mut quorum = Quorum::new(&[]);
     fill(&mut quorum);
     let leader = quorum.leader();
@@ -224,7 +224,7 @@ fn snapshot_for_a_policy_stops_when_that_is_replaced() {
 }
 
 #[test]
-fn keys_wait_for_a_leader_that_removed_records_without_telling_its_followers() {
+fn enabling_keys_waits_for_a_former_leader_with_unreported_retention() {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
     let first = quorum.leader();
@@ -270,7 +270,7 @@ fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMuta
 }
 
 #[test]
-fn clock_that_is_ahead_removes_nothing() {
+fn fast_clock_does_not_expire_records_early() {
     holds_without(CleanupMutant::FollowerExpires, |mutant| {
         nobody_removes_with_a_clock_ahead(false, mutant)
     });
@@ -280,7 +280,7 @@ fn clock_that_is_ahead_removes_nothing() {
 }
 
 #[test]
-fn report_from_before_a_jump_of_the_leaders_clock_confirms_nothing() {
+fn clock_report_from_before_a_leader_clock_jump_is_ignored() {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
     let (leader, follower) = (quorum.leader(), quorum.follower());
@@ -293,7 +293,7 @@ fn report_from_before_a_jump_of_the_leaders_clock_confirms_nothing() {
 }
 
 #[test]
-fn failed_snapshot_that_is_not_due_any_more_leaves_no_full_disk() {
+fn disk_full_state_clears_when_the_failed_snapshot_is_no_longer_due() {
     let mut quorum = Quorum::new(DELETE);
     let follower = quorum.follower();
     let now = quorum.now(follower);
@@ -311,7 +311,7 @@ fn failed_snapshot_that_is_not_due_any_more_leaves_no_full_disk() {
 }
 
 #[test]
-fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
+fn leader_with_a_wrong_clock_expires_nothing_until_the_clock_is_corrected() {
     let mut quorum = Quorum::new(DELETE);
     let leader = quorum.leader();
     quorum.nodes[leader].clock_ahead_ms = -HOUR_MS;
@@ -324,7 +324,7 @@ fn leader_with_a_wrong_clock_removes_nothing_by_age_until_it_is_set() {
 }
 
 #[test]
-fn any_timestamp_expires_on_time_and_leaves_an_empty_log() {
+fn records_expire_on_time_whatever_their_timestamps() {
     for timestamp in [-1, 1_700_000_000_000_000, i64::MAX] {
         let mut quorum = Quorum::new(DELETE);
         quorum.advance_time(55_000);
@@ -369,7 +369,7 @@ fn consumer_that_has_read_all_expired_records_gets_the_next_one() {
 }
 
 #[test]
-fn records_that_the_leader_has_removed_go_everywhere_after_a_change_of_the_policy() {
+fn records_removed_by_the_leader_are_removed_everywhere_despite_a_policy_change() {
     for policy in [COMPACT, &["cleanup.policy=keep"]] {
         let mut quorum = Quorum::new(DELETE);
         let late = quorum.follower();
@@ -387,7 +387,7 @@ fn records_that_the_leader_has_removed_go_everywhere_after_a_change_of_the_polic
 }
 
 #[test]
-fn new_leader_removes_what_the_last_one_had_removed() {
+fn new_leader_removes_the_records_that_the_previous_leader_removed() {
     let mut quorum = Quorum::new(DELETE);
     let (leader, late) = (quorum.leader(), quorum.follower());
     quorum.nodes[late].holds_snapshots = true;
@@ -415,7 +415,7 @@ fn restarts_do_not_stop_retention() {
 }
 
 #[test]
-fn follower_of_an_older_leader_removes_what_that_has_removed() {
+fn follower_of_an_older_release_leader_mirrors_its_removals() {
     let mut quorum = Quorum::new(&["cleanup.policy=delete", "retention.bytes=20000"]);
     let (leader, follower) = (quorum.leader(), quorum.follower());
     quorum.nodes[leader].is_old = true;
@@ -429,7 +429,7 @@ fn follower_of_an_older_leader_removes_what_that_has_removed() {
 }
 
 #[test]
-fn slow_download_keeps_its_own_snapshot_and_no_later_one_piles_up() {
+fn slow_download_pins_its_snapshot_without_accumulating_later_ones() {
     let mut quorum = Quorum::new(COMPACT);
     let leader = quorum.leader();
     let stored = |quorum: &mut Quorum| quorum.replica(leader).snapshots.stored().to_vec();
@@ -450,7 +450,7 @@ fn slow_download_keeps_its_own_snapshot_and_no_later_one_piles_up() {
 }
 
 #[test]
-fn snapshot_after_a_trim_waits_for_its_room() {
+fn snapshot_after_a_trim_waits_for_its_space_reservation() {
     let mut quorum = Quorum::new(COMPACT);
     let leader = quorum.leader();
     let end = |quorum: &mut Quorum| quorum.replica(leader).snapshot().unwrap().id.offset;

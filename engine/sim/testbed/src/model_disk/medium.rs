@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_leaves_each_sector_with_its_flushed_write_or_a_later_one() {
+    fn power_cut_leaves_each_sector_with_its_flushed_write_or_a_later_one() {
         let mut medium = written(true);
         let mut losses = [false, true, true, false, true].into_iter();
         assert_eq!(medium.cut_power(|| losses.next().unwrap()), 3);

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_overlap_until_a_rate_is_used_up() {
+    fn disk_requests_overlap_until_a_rate_limit_is_reached() {
         let speed = DiskSpeed {
             request: Duration::from_millis(2),
             requests_per_s: 1e3,

@@ -61,12 +61,12 @@ fn failure(mistake: Option<Mistake>, seeds: Range<u64>) -> Option<String> {
 }
 
 #[test]
-fn a_sound_state_passes() {
+fn deterministic_state_machine_passes_the_simulation() {
     assert_eq!(failure(None, 0..2), None);
 }
 
 #[test]
-fn a_state_that_differs_fails_with_a_seed_that_repeats() {
+fn diverging_state_machine_fails_with_a_reproducible_seed() {
     for (mistake, words) in [
         (Mistake::LeaderCountsMore, "the output at offset"),
         (Mistake::SnapshotHasLocalPart, "the snapshot at offset"),

@@ -60,18 +60,18 @@ fn outvoted(own: &'static str, others: &'static str) -> Hashes {
 }
 
 #[test]
-fn a_node_with_other_bytes_stops_after_its_self_check() {
+fn node_with_a_different_state_hash_stops_after_its_self_check() {
     assert!(stops(&mut outvoted("a=2", "a=1"), 12, |_| "a=3"));
 }
 
 #[test]
-fn the_same_bytes_in_another_order_stop_no_node() {
+fn snapshots_that_differ_only_in_byte_order_stop_no_node() {
     let mut hashes = outvoted("a=1 b=2 ", "b=2 a=1 ");
     assert!(!stops(&mut hashes, 12, |_| "a=1 b=2 "));
 }
 
 #[test]
-fn a_clock_in_the_snapshot_stops_no_node() {
+fn timestamp_in_the_snapshot_stops_no_node() {
     let mut hashes = outvoted("a=1 at 7", "a=1 at 6");
     let with_clock = |ms| if ms < 1_000 { "a=1 at 8" } else { "a=1 at 9" };
     assert!(!stops(&mut hashes, 12, with_clock));
@@ -93,7 +93,7 @@ fn voters_of_another_program_version_raise_the_alarm_but_stop_no_node() {
 }
 
 #[test]
-fn copies_do_not_end_an_alarm_but_the_operator_does() {
+fn divergence_alarm_is_cleared_by_the_operator_but_not_by_copied_snapshots() {
     let (mut hashes, copy) = (Hashes::default(), |end, text| voter(5, end, text));
     check(&mut hashes, 10, "x", &[copy(10, "x"), voter(0, 10, "y")]);
     for end in [20, 30, 40] {
@@ -114,7 +114,7 @@ fn copies_do_not_end_an_alarm_but_the_operator_does() {
 }
 
 #[test]
-fn a_majority_that_has_copied_nothing_ends_an_alarm() {
+fn independently_agreeing_majority_clears_the_divergence_alarm() {
     let mut hashes = Hashes::default();
     check(
         &mut hashes,

@@ -16,7 +16,7 @@ use quorate_wire::right::{Operation, Resource};
 use std::collections::BTreeSet;
 
 #[test]
-fn rights_are_those_of_a_file_while_rules_come_and_go() {
+fn logged_acls_grant_the_same_permissions_as_a_file_across_edits() {
     let mut seed = 7_u64;
     let mut below = |count: usize| {
         seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
@@ -75,7 +75,7 @@ fn rights_are_those_of_a_file_while_rules_come_and_go() {
 }
 
 #[test]
-fn password_of_a_file_counts_only_if_it_is_newer_than_the_log() {
+fn password_in_a_file_applies_only_if_newer_than_the_log() {
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let counts = |comment: &str, editor: &Editor| {
         let users = Users::parse(&format!("SCRAM-SHA-256 {credential} root\n{comment}")).unwrap();
@@ -109,7 +109,7 @@ fn removal_of_one_password_ends_the_logins_of_its_user() {
 }
 
 #[test]
-fn limit_to_groups_outlasts_the_last_rule_while_the_user_can_have_rights() {
+fn group_restriction_outlasts_the_last_rule_while_the_user_can_have_permissions() {
     let line = parse_rules("allow READ topic:mine * ann")
         .unwrap()
         .remove(0);
@@ -163,7 +163,7 @@ fn only_the_removal_of_a_deny_rule_opens_a_resource_again() {
 }
 
 #[test]
-fn deny_rule_holds_when_the_log_gets_another_name() {
+fn deny_rule_still_applies_after_the_topic_is_renamed() {
     let mut editor = Editor::of(&AccessTables::default());
     for rule in parse_rules("allow READ topic * User:*\ndeny ALL topic:old * bob").unwrap() {
         editor.add_rule(&RuleRef::from(&rule)).unwrap();
@@ -173,7 +173,7 @@ fn deny_rule_holds_when_the_log_gets_another_name() {
 }
 
 #[test]
-fn rule_for_a_node_that_the_switch_did_not_import_gives_nothing() {
+fn node_acl_that_was_not_imported_into_the_log_grants_nothing() {
     let rules = parse_rules("allow CLUSTER_ACTION cluster * gone").unwrap();
     let local = Local::of(&[], (&Users::default(), &rules), None);
     let (gone, host) = (Principal::user("gone"), "::1".parse().unwrap());

@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn new_disk_is_locked_by_the_first_voter_that_has_the_file() {
+    fn new_disk_is_locked_once_a_voter_reports_the_missing_security_file() {
         let (mut missing, now) = (without_rules(), Instant(5));
         missing.on_tick(now, 1, Some(2));
         missing.on_report(now, 7, FileSet::BOTH);
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn first_set_up_serves_and_has_time_for_its_first_rule() {
+    fn new_quorum_serves_during_the_grace_period_for_its_first_acl() {
         let (mut missing, now) = (without_rules(), Instant(5));
         missing.on_report(now, 2, FileSet::default());
         missing.on_tick(now, 1, Some(2));
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn node_without_an_authorizer_is_locked_only_if_it_starts_beside_one() {
+    fn node_without_an_authorizer_is_locked_only_if_a_voter_has_one_at_its_start() {
         let started = |loaded| Missing {
             lacks_authorizer: true,
             loaded,
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_list_of_loaded_files_counts_as_both() {
+    fn damaged_list_of_loaded_files_requires_both_users_and_acls() {
         let dir = tempfile::tempdir().unwrap();
         assert!(FileSet::loaded_in(dir.path()).is_empty());
         for (text, loaded) in [

@@ -88,7 +88,7 @@ fn random_key(random: &mut Rng) -> Vec<u8> {
 }
 
 #[test]
-fn lists_equal_a_plain_map_through_truncations_within_the_memory_budget() {
+fn lists_match_a_reference_map_through_truncations_within_the_memory_budget() {
     for seed in 0..3 {
         let mut random = Rng::with_seed(seed);
         let mut log = IndexedLog::new();
@@ -121,7 +121,7 @@ fn lists_equal_a_plain_map_through_truncations_within_the_memory_budget() {
 }
 
 #[test]
-fn list_reads_one_part_per_match_among_random_keys_with_a_long_common_prefix() {
+fn list_reads_one_log_part_per_match_despite_a_long_common_key_prefix() {
     let mut random = Rng::with_seed(1);
     let mut log = IndexedLog::new();
     log.index.parts = LogParts::new(20_000);
@@ -183,7 +183,7 @@ fn hash_tables_take_at_most_64_bytes_per_key_while_keys_come_and_go() {
 }
 
 #[test]
-fn only_committed_records_let_a_list_skip_a_value() {
+fn list_skips_a_value_only_if_its_overwrite_is_committed() {
     let mut log = IndexedLog::new();
     let first_read = |log: &IndexedLog| log.index.next_slice(Offset(0), b"", 1).start;
     (0..200).for_each(|_| log.write("key", true));

@@ -21,7 +21,7 @@ fn replay(name: &str, target: Target, input: &[u8]) {
 }
 
 #[test]
-fn every_input_of_the_corpus_is_withstood() {
+fn every_corpus_input_runs_without_a_panic() {
     for (name, target) in TARGETS {
         let inputs = corpus::read(name).expect("a corpus");
         assert!(inputs.len() > 4, "the corpus of {name} is as good as empty");
@@ -33,7 +33,7 @@ fn every_input_of_the_corpus_is_withstood() {
 
 /// Replays the regression inputs, which are named `<target>-<description>`.
 #[test]
-fn every_input_that_found_a_fault_is_withstood() {
+fn every_regression_input_runs_without_a_panic() {
     let dir = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../regressions");
     for entry in fs::read_dir(dir).expect("regressions") {
         let path = entry.expect("an entry").path();
@@ -50,7 +50,7 @@ fn every_input_that_found_a_fault_is_withstood() {
 /// The fuzz binaries are in a separate workspace, so no other test notices if they get out of sync
 /// with the targets.
 #[test]
-fn every_target_has_its_binary_and_no_binary_is_left_over() {
+fn fuzz_targets_and_binaries_correspond_one_to_one() {
     let fuzz = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
     let manifest = fs::read_to_string(fuzz.join("Cargo.toml")).expect("a manifest");
     let mut found: Vec<String> = fs::read_dir(fuzz.join("fuzz_targets"))
