@@ -99,11 +99,14 @@ pub fn exactly(rule: &AclCreation) -> DeleteAclsFilter {
 /// # Errors
 /// Fails if the response reports an error or has unexpected content.
 pub fn listed(response: ApiResponse) -> Result<Listed, SecurityError> {
-    let check = |error: ErrorCode, message: Option<String>| match error.is_none() {
-        true => Ok(()),
-        false => Err(SecurityError::new(
-            message.unwrap_or_else(|| error.to_string()),
-        )),
+    let check = |error: ErrorCode, message: Option<String>| {
+        if error.is_none() {
+            Ok(())
+        } else {
+            Err(SecurityError::new(
+                message.unwrap_or_else(|| error.to_string()),
+            ))
+        }
     };
     match response {
         ApiResponse::DescribeUserScramCredentials(response) => {

@@ -155,8 +155,11 @@ impl Cursor {
         &mut self,
         convert: impl Fn(&Record) -> Option<T>,
     ) -> Result<Vec<T>, BatchError> {
-        let (mut rest, mut position) = (std::mem::take(&mut self.undecoded), self.position());
-        let (mut decompressor, mut decoded, mut bytes) = (Decompressor::new(), Vec::new(), 0);
+        let mut rest = std::mem::take(&mut self.undecoded);
+        let mut position = self.position();
+        let mut decompressor = Decompressor::new();
+        let mut decoded = Vec::new();
+        let mut bytes = 0;
         while bytes < DECODED_BYTES_MAX {
             let Some((header, range)) = batches(&rest).next().transpose()? else {
                 (rest, position) = (Bytes::new(), position.max(self.filtered_end));

@@ -132,9 +132,10 @@ impl Discovery {
         route.next_candidate = informant;
         let was_known = route.leader.replace(leader.clone()).as_ref() == Some(leader);
         drop(route);
-        match is_first || was_known {
-            true => tracing::debug!(%leader, "connected to the leader"),
-            false => tracing::info!(%leader, "reconnected to the leader"),
+        if is_first || was_known {
+            tracing::debug!(%leader, "connected to the leader");
+        } else {
+            tracing::info!(%leader, "reconnected to the leader");
         }
     }
 
@@ -142,7 +143,8 @@ impl Discovery {
     /// certificate or rejected login is fatal only if no other node responds.
     pub(crate) async fn find_leader(&self, limit: Duration) -> Result<Session, ClientError> {
         self.settings.search.begin();
-        let ((candidates, first), began) = (self.candidates(), Instant::now());
+        let (candidates, first) = self.candidates();
+        let began = Instant::now();
         let ask = |index: usize, pause: Option<Duration>| {
             let address = candidates[index].clone();
             Box::pin(async move {
@@ -160,8 +162,12 @@ impl Discovery {
         };
         let mut unasked =
             (0..candidates.len()).map(|turn| first.wrapping_add(turn) % candidates.len());
-        let (mut attempts, mut open, mut next_at) = (Vec::new(), candidates.len(), began);
-        let (mut last, mut refusal, mut has_response) = (ClientError::NoBootstrap, None, false);
+        let mut attempts = Vec::new();
+        let mut open = candidates.len();
+        let mut next_at = began;
+        let mut last = ClientError::NoBootstrap;
+        let mut refusal = None;
+        let mut has_response = false;
         let mut strangers = Vec::new();
         while open > 0 {
             if next_at <= Instant::now() {
@@ -244,7 +250,8 @@ impl Discovery {
         view: &mut View,
         limit: Duration,
     ) -> Result<Session, ClientError> {
-        let (dialer, kind) = (&self.settings.dialer, self.settings.kind);
+        let dialer = &self.settings.dialer;
+        let kind = self.settings.kind;
         let mut transport = Transport::connect(address, dialer, limit).await?;
         let named = match self.topic() {
             "" => leader::only_topic(&mut transport, kind, limit).await?,

@@ -149,11 +149,12 @@ pub struct Change {
 }
 
 pub(crate) fn check_key(key: &[u8]) -> Result<(), KeyError> {
-    match key.len() <= KEY_BYTES_MAX {
-        true => Ok(()),
-        false => Err(KeyError::Invalid(
+    if key.len() <= KEY_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(KeyError::Invalid(
             "the key has more than 32 KiB. Use a shorter key",
-        )),
+        ))
     }
 }
 

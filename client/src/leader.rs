@@ -238,7 +238,8 @@ fn from_cluster(
     address: &Address,
     response: DescribeClusterResponse,
 ) -> Result<Cluster, ClientError> {
-    let (log, message) = (LogId::of(&response), response.error_message);
+    let log = LogId::of(&response);
+    let message = response.error_message;
     check(
         address,
         ApiKey::DescribeCluster,

@@ -36,7 +36,8 @@ impl Pool {
                 .iter()
                 .rposition(|(_, session)| session.transport.is_local());
             let (since, session) = idle.remove(local.or(idle.len().checked_sub(1))?);
-            let (age, transport) = (since.elapsed(), &session.transport);
+            let age = since.elapsed();
+            let transport = &session.transport;
             let is_closed = age >= CHECK_AFTER && transport.is_closed();
             if age < IDLE_TIMEOUT && !is_closed && !transport.is_login_expiring() {
                 return Some(session);

@@ -113,7 +113,8 @@ impl Successor {
         wait: Duration,
         work: impl Future<Output = Result<T, ClientError>>,
     ) -> Result<T, ClientError> {
-        let (mut work, mut found) = (pin!(work), pin!(self.find(wait + PROBE_DELAY)));
+        let mut work = pin!(work);
+        let mut found = pin!(self.find(wait + PROBE_DELAY));
         poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Pending => found.as_mut().poll(cx).map(Err),
             done => done,
@@ -126,15 +127,16 @@ impl Successor {
     pub(crate) async fn find(&self, delay: Duration) -> ClientError {
         sleep(delay).await;
         let began = Instant::now();
-        let (dialer, kind, topic, old) = (&self.dialer, self.kind, &self.topic, &self.cluster);
+        let dialer = &self.dialer;
+        let kind = self.kind;
+        let topic = &self.topic;
+        let old = &self.cluster;
         let mut questions = Vec::new();
         for (address, kept) in &self.others {
             questions.push(Box::pin(async move {
                 loop {
-                    let (mut pause, open) = (
-                        LIMIT.min(INITIAL_POLL_INTERVAL + began.elapsed() / 10),
-                        lock(kept).take(),
-                    );
+                    let mut pause = LIMIT.min(INITIAL_POLL_INTERVAL + began.elapsed() / 10);
+                    let open = lock(kept).take();
                     let transport = match open {
                         Some((_, open)) => Ok(open),
                         None => Transport::connect(address, dialer, LIMIT).await,

@@ -226,7 +226,8 @@ impl Transport {
     /// Writes as much as the socket takes. Returns whether a blocked write has made progress.
     fn send(&mut self, cx: &mut Context) -> Result<bool, ClientError> {
         self.check_trust()?;
-        let (was_blocked, mut has_written) = (self.blocked.is_some(), false);
+        let was_blocked = self.blocked.is_some();
+        let mut has_written = false;
         while let Some((output, mut sent)) = self.next_output() {
             while sent < output.len() {
                 let Poll::Ready(written) = self.stream.poll_write(cx, &output[sent..]) else {

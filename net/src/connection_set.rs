@@ -390,7 +390,8 @@ impl ConnectionSet {
                         continue;
                     }
                     open.frame_wait_ns = 0;
-                    let (login, version) = (open.protocol.login(), inbound.header.api_version);
+                    let login = open.protocol.login();
+                    let version = inbound.header.api_version;
                     match open
                         .security
                         .authorize(self.now, login, &inbound.request, version)
@@ -623,7 +624,8 @@ impl ConnectionSet {
         if open.receiving || open.sending {
             return;
         }
-        let (counted, admission) = (open.charged_memory, open.admission);
+        let counted = open.charged_memory;
+        let admission = open.admission;
         if open.is_starved {
             self.resume_reading(index);
         }

@@ -607,9 +607,10 @@ impl Peers {
         }
         let link = self.links[index].as_mut().expect("still there");
         let is_complete = self.directory_complete && self.identity.known_cluster_id().is_some();
-        let pause_ms = match is_complete && link.has_reported_endpoints {
-            true => DIRECTORY_REFRESH_MS,
-            false => DIRECTORY_RETRY_MS,
+        let pause_ms = if is_complete && link.has_reported_endpoints {
+            DIRECTORY_REFRESH_MS
+        } else {
+            DIRECTORY_RETRY_MS
         };
         // Send DescribeCluster along with the first request, since a leader may never send another.
         let is_due = (link.directory_asked).is_none_or(|at| now.ms_since(at) >= pause_ms);

@@ -74,7 +74,8 @@ impl Client {
         key: impl AsRef<[u8]>,
         value: impl AsRef<[u8]>,
     ) -> Result<Offset, KeyError> {
-        let (key, value) = (key.as_ref(), value.as_ref());
+        let key = key.as_ref();
+        let value = value.as_ref();
         let size = key.len() + value.len();
         self.write_with(size, || Append::of_put(key, value)).await
     }

@@ -61,7 +61,8 @@ impl Client {
                     };
                 }
             }
-            let (end, epoch) = (cursor.position().max(log.end), log.leader_epoch);
+            let end = cursor.position().max(log.end);
+            let epoch = log.leader_epoch;
             log = self.pipelines.log_offsets(ReadClass::Urgent).await?;
             // Another leader may have served another snapshot.
             if log.leader_epoch != epoch {

@@ -64,7 +64,8 @@ impl Client {
                     if production.is_in_doubt()
                         && (error.is_denial() || error.is_forgotten_producer()) =>
                 {
-                    let (after, last) = (began.elapsed(), Box::new(error));
+                    let after = began.elapsed();
+                    let last = Box::new(error);
                     return Err(ClientError::GaveUp { after, last });
                 }
                 Err(error) => return Err(error),
@@ -134,7 +135,8 @@ impl Production<'_> {
         on_ack: &mut impl FnMut(usize, ProduceAck),
     ) -> Result<(), ClientError> {
         // The first `sent` open batches were sent, and the first `refused` of those have responses.
-        let (mut sent, mut refused) = (0, 0);
+        let mut sent = 0;
+        let mut refused = 0;
         loop {
             while refused == 0 && sent < self.open.len().min(self.in_flight_max) {
                 let batch = &mut self.open[sent];

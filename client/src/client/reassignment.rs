@@ -46,9 +46,10 @@ impl ReassignmentWatch {
         if is_moving || info.leader_epoch > self.epoch {
             (self.epoch, self.end) = (info.leader_epoch, None);
         }
-        let target: BTreeSet<NodeId> = match is_moving {
-            true => info.target_voters.iter().map(|one| one.id).collect(),
-            false => info.voters.iter().map(|one| one.id).collect(),
+        let target: BTreeSet<NodeId> = if is_moving {
+            info.target_voters.iter().map(|one| one.id).collect()
+        } else {
+            info.voters.iter().map(|one| one.id).collect()
         };
         let wanted = self.wanted.get_or_insert_with(|| target.clone());
         if *wanted != target {
@@ -65,13 +66,14 @@ impl ReassignmentWatch {
         }
         if let Some(voter) = info.voters.iter().find(|voter| is_outlived(info, voter)) {
             self.doubts += 1;
-            return match self.doubts < SUSPECT_POLLS_MAX {
-                true => Ok(false),
-                false => Err(format!(
+            return if self.doubts < SUSPECT_POLLS_MAX {
+                Ok(false)
+            } else {
+                Err(format!(
                     "node {} runs with a new data directory, but the voter set still has its old \
                      directory. Repeat the reassignment to replace that directory",
                     voter.id
-                )),
+                ))
             };
         }
         self.doubts = 0;

@@ -142,9 +142,10 @@ impl Session {
             self.read(request, Duration::ZERO).await?;
         self.check(api, response.error_code, response.error_message)?;
         // A node that has stopped leading responds without asking a majority.
-        match self.quorum_info().await?.leader_id == self.successor.leader_id() {
-            true => Ok(()),
-            false => self.check(api, ErrorCode::NOT_CONTROLLER, None),
+        if self.quorum_info().await?.leader_id == self.successor.leader_id() {
+            Ok(())
+        } else {
+            self.check(api, ErrorCode::NOT_CONTROLLER, None)
         }
     }
 
@@ -174,7 +175,8 @@ impl Session {
             ack_when_committed: true,
         };
         let response: AddRaftVoterResponse = self.transport.call(request, self.limit).await?;
-        let (error, message) = (response.error_code, response.error_message);
+        let error = response.error_code;
+        let message = response.error_message;
         self.check(ApiKey::AddRaftVoter, error, message)
     }
 
@@ -192,7 +194,8 @@ impl Session {
         // The leader may transfer leadership first, which requires an election.
         let limit = self.limit.max(Duration::from_secs(12));
         let response: RemoveRaftVoterResponse = self.transport.call(request, limit).await?;
-        let (error, message) = (response.error_code, response.error_message);
+        let error = response.error_code;
+        let message = response.error_message;
         self.check(ApiKey::RemoveRaftVoter, error, message)
     }
 
@@ -208,7 +211,8 @@ impl Session {
             validate_only: false,
         };
         let response: UpdateFeaturesResponse = self.transport.call(request, self.limit).await?;
-        let (error, message) = (response.error_code, response.error_message);
+        let error = response.error_code;
+        let message = response.error_message;
         self.check(ApiKey::UpdateFeatures, error, message)
     }
 

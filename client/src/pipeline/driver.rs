@@ -173,7 +173,8 @@ impl<W: Workload> Driver<'_, W> {
         {
             self.timer.as_mut().reset(due);
         }
-        let (mut future, mut arrival) = (pin!(future), pin!(self.arrival.notified()));
+        let mut future = pin!(future);
+        let mut arrival = pin!(self.arrival.notified());
         poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
             _ if due.is_some() && self.timer.as_mut().poll(cx).is_ready() => Poll::Ready(None),
@@ -185,7 +186,8 @@ impl<W: Workload> Driver<'_, W> {
     /// Lets the tasks that are ready to run make their calls, so that those share a batch. The
     /// first few would otherwise take all places in flight, with one call each.
     async fn yield_to_callers(&mut self) {
-        let (mut before, mut waiting) = (0, self.work.waiting());
+        let mut before = 0;
+        let mut waiting = self.work.waiting();
         while before < waiting && waiting < COALESCED_CALLS_MAX {
             yield_now().await;
             (before, waiting) = (waiting, self.work.waiting());
@@ -195,14 +197,16 @@ impl<W: Workload> Driver<'_, W> {
     /// Serves calls until none is left, the SASL session expires or the connection fails.
     async fn serve(&mut self, session: &mut Session) -> Result<(), ClientError> {
         let successor = Arc::clone(&session.successor);
-        let (mut heard_at, mut probe) = (Instant::now(), None);
+        let mut heard_at = Instant::now();
+        let mut probe = None;
         loop {
             if self.work.has_paused() {
                 yield_now().await;
             } else if self.is_concurrent {
                 self.yield_to_callers().await;
             }
-            let (now, is_ending) = (Instant::now(), session.transport.is_login_expiring());
+            let now = Instant::now();
+            let is_ending = session.transport.is_login_expiring();
             let mut due = self.expire(now);
             if !session.transport.awaits_response() {
                 if due.is_none() || is_ending {

@@ -412,9 +412,10 @@ impl Lane {
     }
 
     fn fail(&mut self, batch: Batch, error: &Arc<ClientError>) {
-        let error = match batch.is_in_doubt {
-            true => KeyError::Unknown(Arc::clone(error)),
-            false => KeyError::Failed(Arc::clone(error)),
+        let error = if batch.is_in_doubt {
+            KeyError::Unknown(Arc::clone(error))
+        } else {
+            KeyError::Failed(Arc::clone(error))
         };
         for call in self.release_producer(batch) {
             call.finish(Err(error.clone()));

@@ -61,8 +61,11 @@ mod tests {
 
     /// Returns the most bytes in flight when a backlog is sent over a link with 10 ms of latency.
     fn peak_bytes(bytes_per_s: f64) -> usize {
-        let (mut window, mut sent) = (Window::new(), VecDeque::new());
-        let (mut now, mut link_free_at, mut peak) = (0.0, 0.0_f64, 0);
+        let mut window = Window::new();
+        let mut sent = VecDeque::new();
+        let mut now = 0.0;
+        let mut link_free_at = 0.0_f64;
+        let mut peak = 0;
         for _ in 0..10_000 {
             while window.is_open() {
                 link_free_at = link_free_at.max(now) + 10_000.0 / bytes_per_s;

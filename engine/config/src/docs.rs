@@ -86,7 +86,8 @@ reads only the file. Unlike `quorate start`, that command also requires `process
 pub fn markdown() -> String {
     let mut page = HEAD.to_owned();
     for tier in TIERS {
-        let (title, introduction) = (tier.title, tier.introduction);
+        let title = tier.title;
+        let introduction = tier.introduction;
         page += &format!("\n## {title}\n\n{introduction}\n\n{TABLE_HEAD}");
         for key in tier.keys {
             write_row(key, &mut page);

@@ -188,7 +188,8 @@ pub fn parse_remotes(text: &str) -> Result<Vec<Endpoint>, ValueFault> {
 pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
     let voter = |item: &str| -> Result<Voter, ValueFault> {
         if let Some(id) = item.parse::<NodeId>().ok().filter(|id| *id >= 0) {
-            let (key, endpoint) = (ReplicaKey::of(id), Endpoint::unknown());
+            let key = ReplicaKey::of(id);
+            let endpoint = Endpoint::unknown();
             return Ok(Voter { key, endpoint });
         }
         let (id, address) = split_prefix(item, "@", "a node id and '@'")?;
@@ -216,7 +217,8 @@ pub fn parse_voters(text: &str) -> Result<VoterSet, ValueFault> {
 /// # Errors
 /// Fails on a malformed item, or on a duplicate ID or address.
 pub fn parse_first_voters(text: &str) -> Result<VoterSet, ValueFault> {
-    let (mut addresses, mut directories) = (Vec::new(), Vec::new());
+    let mut addresses = Vec::new();
+    let mut directories = Vec::new();
     for item in items(text)? {
         let parts = item.rsplit_once(':');
         let directory = parts.and_then(|(_, id)| uuid::decode(id));

@@ -111,12 +111,13 @@ pub enum ConfigError {
 /// Formats a value for an error message, hiding it if the key may hold a secret.
 fn redacted_value(key: &str, value: &str) -> String {
     let key = key.to_lowercase();
-    match ["password", "jaas", "secret", "keystore.key"]
+    if ["password", "jaas", "secret", "keystore.key"]
         .iter()
         .any(|word| key.contains(word))
     {
-        true => "(hidden)".to_owned(),
-        false => format!("{value:?}"),
+        "(hidden)".to_owned()
+    } else {
+        format!("{value:?}")
     }
 }
 
@@ -208,7 +209,9 @@ fn kafka_key(fault: &ConfigError) -> Option<(&str, usize)> {
 
 /// Formats errors as a numbered list on one line, combining all Kafka-only keys into one item.
 fn list(path: &Path, faults: &[ConfigError], advice: &[&str]) -> String {
-    let (mut items, mut unused, mut hints) = (Vec::new(), Vec::new(), Vec::new());
+    let mut items = Vec::new();
+    let mut unused = Vec::new();
+    let mut hints = Vec::new();
     let file = format!("{}:", path.display());
     for fault in faults {
         if let Some((key, line)) = kafka_key(fault) {

@@ -421,7 +421,8 @@ fn refuse_foreign_log(
     if names.iter().all(|name| is_written_again(name)) {
         return Ok(());
     }
-    let (log, dir) = (config.topic_dir(), config.log_dir.clone());
+    let log = config.topic_dir();
+    let dir = config.log_dir.clone();
     Err(FormatError::LogWithoutMeta { log, dir })
 }
 

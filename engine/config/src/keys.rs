@@ -592,7 +592,8 @@ pub fn nearest(name: &str) -> &'static str {
 /// Returns the most similar key name if `name` is a likely typo of it: at most three edits away, or
 /// missing only a prefix.
 pub(crate) fn misspelt(name: &str) -> Option<&'static str> {
-    let (near, name) = (nearest(name), name.to_lowercase());
+    let near = nearest(name);
+    let name = name.to_lowercase();
     let is_typo = strsim::levenshtein(&name.replace(['_', '-'], "."), near) <= 3;
     (is_typo || near.ends_with(&format!(".{name}"))).then_some(near)
 }

@@ -344,7 +344,8 @@ impl ServerConfig {
         let node_id = faults.value_or_default(values.required_int(&keys::NODE_ID));
         let voters: VoterSet = faults.value_or_default(read_voters(&values));
         let bootstrap_servers = faults.value_or_default(read_bootstrap_servers(&values));
-        let (key, or) = (&keys::VOTERS, &keys::BOOTSTRAP_SERVERS);
+        let key = &keys::VOTERS;
+        let or = &keys::BOOTSTRAP_SERVERS;
         if values.entry(key).is_none() && values.entry(or).is_none() {
             faults.add(missing_either(&values, key, or));
         }
@@ -611,7 +612,8 @@ fn read_priorities(values: &Values) -> Result<Vec<(NodeId, u32)>, ConfigError> {
     const PRIORITY_MAX: u32 = 1000;
     let parse = |item: &str| {
         let (id, priority) = item.split_once(':')?;
-        let (id, priority): (NodeId, u32) = (id.parse().ok()?, priority.parse().ok()?);
+        let id: NodeId = id.parse().ok()?;
+        let priority: u32 = priority.parse().ok()?;
         (id >= 0 && priority <= PRIORITY_MAX).then_some((id, priority))
     };
     let priorities = parse_value(values, &keys::LEADER_PRIORITIES, |text| {
@@ -721,10 +723,12 @@ fn limits_out_of_order(
     (large, most): (&'static keys::Key, i64),
 ) -> ConfigError {
     if values.entry(large).is_some() {
-        let (other, value) = (small.name, least);
+        let other = small.name;
+        let value = least;
         return values.invalid(large, Some(ValueFault::BelowOther { other, value }));
     }
-    let (other, value) = (large.name, most);
+    let other = large.name;
+    let value = most;
     values.invalid(small, Some(ValueFault::AboveOther { other, value }))
 }
 

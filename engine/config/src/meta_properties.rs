@@ -130,7 +130,8 @@ impl Meta {
                 });
             }
         }
-        let (node_id, directory_id) = (get("node.id")?, get("directory.id")?);
+        let node_id = get("node.id")?;
+        let directory_id = get("directory.id")?;
         let node = node_id.parse().ok().filter(|id: &NodeId| *id >= 0);
         // The all-zero ID is reserved to mean "no directory".
         let directory = uuid::decode(directory_id).filter(|id| *id != [0; 16]);
@@ -146,7 +147,8 @@ impl Meta {
     /// `written_at_s` (seconds since the Unix epoch).
     #[must_use]
     pub fn encode(&self, written_at_s: u64) -> String {
-        let (node_id, directory_id) = (self.node_id.to_string(), uuid::encode(self.directory_id));
+        let node_id = self.node_id.to_string();
+        let directory_id = uuid::encode(self.directory_id);
         properties::write(
             &["", &java_date(written_at_s)],
             &[
@@ -228,8 +230,11 @@ pub fn java_date(unix_s: u64) -> String {
         .ok()
         .and_then(|s| UtcDateTime::from_unix_timestamp(s).ok());
     let at = at.unwrap_or(UtcDateTime::MAX);
-    let (weekday, month) = (at.weekday().to_string(), at.month().to_string());
-    let (day, (hour, minute, second), year) = (at.day(), at.as_hms(), at.year());
+    let weekday = at.weekday().to_string();
+    let month = at.month().to_string();
+    let day = at.day();
+    let (hour, minute, second) = at.as_hms();
+    let year = at.year();
     format!("{weekday:.3} {month:.3} {day:02} {hour:02}:{minute:02}:{second:02} UTC {year}")
 }
 

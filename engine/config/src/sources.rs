@@ -113,7 +113,8 @@ impl Sources {
         let is_replaced = |entry: &Property| replaced.contains(&canonical_name(&entry.key));
         let of_file = entries(&text).filter(|entry| !entry.as_ref().is_ok_and(is_replaced));
         let others = self.settings.iter().zip(FIRST_LINE..).map(|(one, line)| {
-            let (key, value) = (one.key.clone(), one.value.clone());
+            let key = one.key.clone();
+            let value = one.value.clone();
             Ok(Property { key, value, line })
         });
         match ServerConfig::read(self.path(), of_file.chain(others), &host_name()) {

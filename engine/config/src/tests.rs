@@ -166,7 +166,8 @@ fn every_legacy_alias_sets_its_key() {
                 // 1.5 x the default of the fetch timeout.
                 _ => ("3000", "log.dirs"),
             };
-            let (old, new) = (format!("{alias}={value}"), format!("{}={value}", key.name));
+            let old = format!("{alias}={value}");
+            let new = format!("{}={value}", key.name);
             let rest = if line == "log.dirs" {
                 "log.dirs=/d\n"
             } else {

@@ -83,10 +83,10 @@ pub(crate) fn kafka_key_hint(key: &str) -> Option<&'static str> {
 /// it is printed only if it resembles a key.
 pub(crate) fn describe(key: &str, value: &str) -> String {
     let has_value = !value.trim_matches('=').is_empty();
-    match has_value || is_kafka_only(key) || keys::misspelt(key).is_some() {
-        true => format!("unknown key {key:?}. {}", advice(key)),
-        false => "unknown key without a value. Remove the line, or join it with the line before"
-            .to_owned(),
+    if has_value || is_kafka_only(key) || keys::misspelt(key).is_some() {
+        format!("unknown key {key:?}. {}", advice(key))
+    } else {
+        "unknown key without a value. Remove the line, or join it with the line before".to_owned()
     }
 }
 

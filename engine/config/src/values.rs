@@ -38,7 +38,8 @@ fn path_warning(file: &Path, Property { key, value, line }: &Property) -> Option
     let relative = "A relative path is resolved against the working directory: write an absolute \
                     path to run the node from any directory";
     let cause = stray_text_hint(value).or(path.is_relative().then_some(relative))?;
-    let (file, path) = (file.display(), std::path::absolute(path).ok()?);
+    let file = file.display();
+    let path = std::path::absolute(path).ok()?;
     Some(format!(
         "{file}:{line}: {key} = {value:?} means {}. {cause}",
         path.display()

@@ -119,7 +119,8 @@ impl ThreadGroup {
         GROUP.with(|group| _ = group.set(Arc::clone(self)));
         forbid_waiting();
         let on_panic = |panic: Box<_>| {
-            let (thread, text) = (thread::current(), panic_text(&*panic));
+            let thread = thread::current();
+            let text = panic_text(&*panic);
             let _ = self.panic.set(format!(
                 "the thread {} panicked: {text}",
                 thread.name().unwrap_or_default()

@@ -14,7 +14,8 @@ use quorum::Quorum;
 #[test]
 fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() {
     ModelDisk::check_machine().unwrap();
-    let (quorum, mut random) = (Quorum::of(3), fastrand::Rng::with_seed(1));
+    let quorum = Quorum::of(3);
+    let mut random = fastrand::Rng::with_seed(1);
     let model = DiskModel {
         bytes: 512 << 20,
         file_system: FileSystem::Ext4,
@@ -26,7 +27,8 @@ fn the_stored_counters_keep_each_acknowledged_command_once_through_power_cuts() 
     let start = |disks: &[ModelDisk; 3]| {
         [0, 1, 2].map(|id| Example::start_in(&disks[id].path(), "stored_counters", &quorum, id))
     };
-    let (mut nodes, mut lost_sectors) = (start(&disks), 0);
+    let mut nodes = start(&disks);
+    let mut lost_sectors = 0;
     for round in 1..=4 {
         assert_eq!(nodes[0].numbers("add done 1500"), [round * 1500]);
         if round % 2 == 0 {

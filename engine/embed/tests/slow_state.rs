@@ -31,7 +31,8 @@ fn voter_with_a_state_machine_blocked_for_a_minute_runs_in_bounded_memory() {
     });
     quorum.wait_for_bootstrap(0..3);
     let first = leader(&nodes);
-    let (blocked, other) = (&nodes[first], &nodes[(first + 1) % 3]);
+    let blocked = &nodes[first];
+    let other = &nodes[(first + 1) % 3];
     let (release, gate) = std::sync::mpsc::channel::<()>();
     drop(blocked.read_stale(move |_| gate.recv()));
     let commit_mib = |mib| {
@@ -46,7 +47,8 @@ fn voter_with_a_state_machine_blocked_for_a_minute_runs_in_bounded_memory() {
         }
         resident_mib()
     };
-    let (early, late) = (commit_mib(200), commit_mib(400));
+    let early = commit_mib(200);
+    let late = commit_mib(400);
     assert!(late < early + 150, "from {early} to {late} MiB");
     drop(release);
     // On a busy disk, applying the backlog can take longer than the timeout of one read.

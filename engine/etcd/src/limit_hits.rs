@@ -67,7 +67,8 @@ impl Limit {
     /// Records that this limit was hit, and logs a rate-limited warning with the client's address,
     /// if known.
     pub fn hit(self, client: Option<std::net::SocketAddr>) {
-        let (hits, (limit, text)) = (&HITS[self as usize], LIMITS[self as usize]);
+        let hits = &HITS[self as usize];
+        let (limit, text) = LIMITS[self as usize];
         let total = hits.count.fetch_add(1, Ordering::Relaxed) + 1;
         let now = START.elapsed().as_secs();
         let is_due = |next| (next <= now).then_some(now + LOG_PERIOD_S);

@@ -105,10 +105,8 @@ enum Next {
 }
 
 async fn serve_until_end(flags: &Flags) -> Result<(), Box<dyn Error>> {
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
     let _ignored = signal(SignalKind::hangup())?;
     let mut signalled = pin!(async {
         tokio::select! {
@@ -225,7 +223,8 @@ async fn serve(
         client_tls: settings.tls.clone(),
         peer_tls: setup.peers.files.clone(),
     };
-    let (machine, config) = (Machine::default(), setup.config.clone());
+    let machine = Machine::default();
+    let config = setup.config.clone();
     machine.lock().is_list_incomplete = keeps_members;
     let node = node::start(dir, layout, &cluster, setup, machine.clone())?;
     outdate_copies(dir, layout, true);

@@ -101,13 +101,12 @@ impl Files {
         purpose: &str,
         allows: fn(&ExtendedKeyUsage<'_>) -> bool,
     ) -> Result<Arc<CertifiedKey>, String> {
-        let (chain, path) = (certificates(&self.cert)?, &self.cert);
+        let chain = certificates(&self.cert)?;
+        let path = &self.cert;
         let (_, own) = x509_parser::parse_x509_certificate(&chain[0])
             .map_err(|error| format!("{path}: {error}"))?;
-        let (end, usage) = (
-            own.validity().not_after,
-            own.extended_key_usage().ok().flatten(),
-        );
+        let end = own.validity().not_after;
+        let usage = own.extended_key_usage().ok().flatten();
         if end < x509_parser::time::ASN1Time::now() {
             return Err(format!("{path} has expired on {end}. Renew it"));
         }
@@ -173,7 +172,8 @@ impl Files {
             // The reader also watches a file that it cannot read. `load` reports that error.
             let _ = reader.bytes(Path::new(path));
         }
-        let (mut loaded, mut schedule) = (reader.contents(), ReloadSchedule::default());
+        let mut loaded = reader.contents();
+        let mut schedule = ReloadSchedule::default();
         load(&self)?;
         std::thread::spawn(move || {
             loop {

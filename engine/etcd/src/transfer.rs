@@ -202,10 +202,8 @@ async fn import(source: &Source, end: End<'_>, file: &Path, drop_auth: bool) -> 
 async fn export(source: &Source, end: End<'_>, to: &str, allows_lower: bool) -> Result<(), String> {
     let from = source.access.connect(&source.from).await?;
     let target = source.access.connect(to).await?;
-    let (unreadable, refused) = (
-        |error| source.unreadable(error),
-        |error| format!("{to}: {error}"),
-    );
+    let unreadable = |error| source.unreadable(error);
+    let refused = |error| format!("{to}: {error}");
     // Check the target first, so that a mistake does not freeze the source needlessly.
     let revision = copy::header(&from).await.map_err(unreadable)?.revision;
     (export::check_target(&target, revision, allows_lower).await).map_err(refused)?;

@@ -163,7 +163,8 @@ mod tests {
     /// Lets node 1 append once, and explains the result 5 s later. Each voter has the record after
     /// its entry in `flush_ms`.
     fn explain(queue_ms: u64, flush_ms: [u64; 3], round_trip_ms: u64) -> (u64, Stage, NodeId) {
-        let (mut sampler, start) = (Sampler::default(), Instant(0).plus_ms(queue_ms));
+        let mut sampler = Sampler::default();
+        let start = Instant(0).plus_ms(queue_ms);
         sampler.on_append(start, Instant(0), Offset(1), 1..=3);
         for ms in 0..5000 {
             let flushed_by = |id: NodeId| (flush_ms[id as usize - 1] <= ms).then_some(Offset(1));

@@ -180,9 +180,10 @@ impl LogMetrics {
     /// with that group.
     pub fn on_group(&self, times: GroupTimes, before: &WriterStats, after: &WriterStats) {
         let flush_ns = times.flushed.0.saturating_sub(times.written.0);
-        let write_ns = match times.is_flush_all() {
-            true => flush_ns,
-            false => times.written.0.saturating_sub(times.started.0),
+        let write_ns = if times.is_flush_all() {
+            flush_ns
+        } else {
+            times.written.0.saturating_sub(times.started.0)
         };
         self.write.record(write_ns);
         self.flush.record(flush_ns);

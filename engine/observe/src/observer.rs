@@ -255,7 +255,8 @@ impl Observer {
             );
         }
         self.vitals.watch(now, replica);
-        let (raft, core) = (&self.metrics.raft, replica.raft());
+        let raft = &self.metrics.raft;
+        let core = replica.raft();
         self.latency
             .on_progress(now, core.high_watermark(), |id| core.flushed_by(id));
         raft.turns.add(1);
@@ -285,7 +286,8 @@ impl Observer {
                      are rejected"
                 }
             };
-            let (bytes, percent) = (size.bytes, size.percent());
+            let bytes = size.bytes;
+            let percent = size.percent();
             tracing::warn!(bytes, max_bytes = size.max, percent, "{words}");
         }
         self.quota_level = level;

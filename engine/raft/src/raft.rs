@@ -393,9 +393,10 @@ impl Raft {
     /// Returns whether this replica is a voter.
     #[must_use]
     pub fn is_voter(&self) -> bool {
-        match self.is_mutant(Mutant::VotersCountLate) {
-            true => self.voters().contains(self.config.local),
-            false => self.voters.is_local_voter(),
+        if self.is_mutant(Mutant::VotersCountLate) {
+            self.voters().contains(self.config.local)
+        } else {
+            self.voters.is_local_voter()
         }
     }
 

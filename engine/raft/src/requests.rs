@@ -226,7 +226,8 @@ impl RequestManager {
 
     /// Records a failed request and starts a backoff, which grows with each consecutive failure.
     pub(crate) fn on_failure(&mut self, now: Instant, peer: NodeId, rng: &mut Rng) {
-        let (base, max) = (self.retry_backoff_ms, self.retry_backoff_max_ms);
+        let base = self.retry_backoff_ms;
+        let max = self.retry_backoff_max_ms;
         let destination = self.destination(peer);
         destination.failures = destination.failures.saturating_add(1);
 
@@ -322,7 +323,8 @@ mod tests {
     /// Conformance 76, 303. Checks that a response is ignored after its request has timed out.
     #[test]
     fn late_response_to_a_timed_out_request_is_ignored() {
-        let (mut requests, mut rng) = (manager(), Rng::new(1));
+        let mut requests = manager();
+        let mut rng = Rng::new(1);
         let id = requests.start(ms(0), 2, RequestKind::Fetch);
         assert_eq!(requests.next_deadline(), Some(ms(100)));
         assert!(requests.is_fetching());
@@ -347,7 +349,8 @@ mod tests {
 
     #[test]
     fn success_resets_the_failure_count() {
-        let (mut requests, mut rng) = (manager(), Rng::new(1));
+        let mut requests = manager();
+        let mut rng = Rng::new(1);
         for _ in 0..6 {
             requests.on_failure(ms(0), 2, &mut rng);
         }

@@ -175,9 +175,10 @@ impl Raft {
                 self.send_fetch(now, leader, position, None, out);
                 return;
             }
-            let session = match self.may_wait() {
-                true => self.offer_session(),
-                false => None,
+            let session = if self.may_wait() {
+                self.offer_session()
+            } else {
+                None
             };
             self.send_fetch(now, leader, self.log.end_position(), session, out);
         }
@@ -273,9 +274,10 @@ impl Raft {
             current_leader_epoch: self.epoch(),
             fetch_offset: position.offset,
             last_fetched_epoch: position.epoch,
-            max_wait_ms: match self.may_wait() {
-                true => self.fetch_wait_ms(),
-                false => 0,
+            max_wait_ms: if self.may_wait() {
+                self.fetch_wait_ms()
+            } else {
+                0
             },
             max_bytes: self.config.fetch_max_bytes,
             high_watermark: Some(self.committed.unwrap_or(Offset(-1))),

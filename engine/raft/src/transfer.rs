@@ -457,10 +457,8 @@ impl Raft {
     /// outranks this leader. Voters that have a disk problem, may not lead or are being removed are
     /// skipped.
     pub(crate) fn review_priorities(&mut self, now: Instant, out: &mut Outputs) {
-        let (term_min_ms, fetch_timeout_ms) = (
-            self.config.hand_over.term_min_ms,
-            self.config.fetch_timeout_ms,
-        );
+        let term_min_ms = self.config.hand_over.term_min_ms;
+        let fetch_timeout_ms = self.config.fetch_timeout_ms;
         let own = self.leader_priority(now, self.local_id());
         let State::Leader(leader) = &self.state else {
             return;

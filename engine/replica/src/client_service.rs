@@ -394,8 +394,11 @@ fn serve_confirmed(cx: &mut Context, waiting: &mut Waiting) {
 /// Responds to a request immediately, or dispatches it to the component that handles it.
 #[inline(never)]
 fn serve(cx: &mut Context, waiting: &mut Waiting, requester: Requester, request: ApiRequest) {
-    let (now, broker, origin) = (cx.now, cx.broker, requester.origin);
-    let (replica, changes) = (&*cx.replica, &mut waiting.changes);
+    let now = cx.now;
+    let broker = cx.broker;
+    let origin = requester.origin;
+    let replica = &*cx.replica;
+    let changes = &mut waiting.changes;
     let response: ApiResponse = match request {
         ApiRequest::Fetch(request) => return waiting.readers.fetch(cx, requester, &request),
         ApiRequest::ListOffsets(request) => {

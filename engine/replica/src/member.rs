@@ -224,14 +224,16 @@ impl Member {
         }
         // After a pause or a partition another leader may exist, and reads would be stale.
         self.service.look_who_leads(now, &self.replica);
-        let (replica, responses) = (&mut self.replica, &mut self.responses);
+        let replica = &mut self.replica;
+        let responses = &mut self.responses;
         self.service
             .handle_request(now, replica, lane, origin, request, responses);
     }
 
     /// Handles the result of a batch validation, hashing or filter job.
     pub fn on_checked(&mut self, now: Now, checked: BatchChecked) {
-        let (replica, responses) = (&mut self.replica, &mut self.responses);
+        let replica = &mut self.replica;
+        let responses = &mut self.responses;
         self.service.on_checked(now, replica, checked, responses);
     }
 
@@ -359,7 +361,8 @@ impl Member {
     #[inline(never)]
     pub fn finish_turn(&mut self, now: Now) {
         self.service.look_who_leads(now, &self.replica);
-        let (replica, responses) = (&mut self.replica, &mut self.responses);
+        let replica = &mut self.replica;
+        let responses = &mut self.responses;
         while let Some(forward) = self.service.next_forward() {
             self.tasks.push_back(Work::Forward(forward));
         }
@@ -385,8 +388,9 @@ impl Member {
     #[inline]
     pub fn on_emitted(&mut self, now: Now, emitted: &mut Emitted) {
         self.track_for_hold(emitted);
-        let (service, replica, responses) =
-            (&mut self.service, &mut self.replica, &mut self.responses);
+        let service = &mut self.service;
+        let replica = &mut self.replica;
+        let responses = &mut self.responses;
         match emitted {
             Emitted::Work(Work::Committed(end)) => service.on_commit(now, replica, *end, responses),
             Emitted::Work(Work::Became(role, ..)) if *role != Role::Leader => {

@@ -397,7 +397,8 @@ impl Replica {
             _ => None,
         };
         let response = damaged.as_ref().unwrap_or(response);
-        let (metas, out) = (&self.metas, &mut self.outputs);
+        let metas = &self.metas;
+        let out = &mut self.outputs;
         self.raft
             .on_stamped_response(now.instant, request, stamp, response, metas, voters, out);
         self.process_outputs(now);
@@ -564,7 +565,8 @@ impl Replica {
 
     /// Advances the rebuild of the derived state by one step, starting a disk read if needed.
     fn advance_replay(&mut self, now: Now) {
-        let (start, end) = (self.raft.log_start_offset(), self.raft.log_end_offset());
+        let start = self.raft.log_start_offset();
+        let end = self.raft.log_end_offset();
         if let Some(next) = self.derived.replay.step(now, &self.tail, start, end)
             && self.may_read_disk()
             && let Some(plan) = self.index.plan(next, STEP_BYTES, end)

@@ -37,9 +37,10 @@ fn bind_each(addresses: Vec<SocketAddr>) -> io::Result<Vec<TcpListener>> {
             Err(error) => failure = error,
         }
     }
-    match sockets.is_empty() {
-        true => Err(failure),
-        false => Ok(sockets),
+    if sockets.is_empty() {
+        Err(failure)
+    } else {
+        Ok(sockets)
     }
 }
 

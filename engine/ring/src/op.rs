@@ -242,7 +242,8 @@ impl Op {
                 buf,
                 dsync,
             } => {
-                let (start, len) = (buf.as_ptr(), transfer_len(buf.len()));
+                let start = buf.as_ptr();
+                let len = transfer_len(buf.len());
                 let flags = if *dsync { libc::RWF_DSYNC } else { 0 };
                 on_file!(known, file, |fd| match known.buffer {
                     Some(index) => opcode::WriteFixed::new(fd, start, len, index)

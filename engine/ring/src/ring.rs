@@ -121,7 +121,8 @@ impl Ring {
     /// completion has the byte count and an empty buffer.
     #[doc(hidden)]
     pub fn send_parts(&mut self, socket: &Arc<OwnedFd>, parts: Vec<Bytes>, user: u64) {
-        let (socket, parts) = (socket.clone(), Parts::new(parts));
+        let socket = socket.clone();
+        let parts = Parts::new(parts);
         self.push(Op::SendParts { socket, parts }, user, false);
     }
 

@@ -124,7 +124,8 @@ impl Threads {
         while let Some(Pending { key, link }) = self.backlog.pop_front() {
             let op = &self.slots.get_mut(key).op;
             if op.socket().is_some() {
-                let (is_quiet, before) = (matches!(op, Op::Send { quiet: true, .. }), out.len());
+                let is_quiet = matches!(op, Op::Send { quiet: true, .. });
+                let before = out.len();
                 self.sockets.begin(key, &mut self.slots, out);
                 if let Some(CompletionKind::Sent {
                     buf,
@@ -135,7 +136,8 @@ impl Threads {
                 }
             } else {
                 let slot = self.slots.remove(key);
-                let (op, user) = (slot.op, slot.user);
+                let op = slot.op;
+                let user = slot.user;
                 self.disk_ops.push(DiskOp { op, user, link });
             }
         }

@@ -10,7 +10,8 @@ use std::os::fd::{AsRawFd, OwnedFd};
 /// Returns write errors, which a later fsync may not report again.
 pub fn write_back(file: &OwnedFd, start: u64, bytes: u64) -> io::Result<()> {
     let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
-    let (start, bytes) = (start.cast_signed(), bytes.cast_signed());
+    let start = start.cast_signed();
+    let bytes = bytes.cast_signed();
     // SAFETY: the descriptor is open, and the call takes no memory.
     if unsafe { libc::sync_file_range(file.as_raw_fd(), start, bytes, flags) } == 0 {
         return Ok(());

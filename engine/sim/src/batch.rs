@@ -35,7 +35,8 @@ impl Batch {
         let mut totals = Stats::default();
         let mut all_holds = HoldStats::default();
         let mut failures = Vec::new();
-        let (began, mut reported_at) = (Instant::now(), Instant::now());
+        let began = Instant::now();
+        let mut reported_at = Instant::now();
         thread::scope(|scope| {
             for _ in 0..self.jobs {
                 let outcomes = outcomes.clone();

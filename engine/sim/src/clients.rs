@@ -91,7 +91,8 @@ impl World {
                 .batches
                 .next_large(self.placeholder_client(), self.wall_ms());
             self.on_sent(&produced);
-            let (node, input) = (leader, Input::Produce(produced));
+            let node = leader;
+            let input = Input::Produce(produced);
             let at = self.now + rng.below(MOMENT);
             self.queue.push(
                 at,
@@ -151,7 +152,8 @@ impl World {
             if let Some(op) = in_flight
                 && self.now >= sent_at + REQUEST_TIMEOUT
             {
-                let (lane, number) = (PRODUCERS, op.0);
+                let lane = PRODUCERS;
+                let number = op.0;
                 self.deliver(target, Input::HangUp { lane, number });
                 self.notify_client(client, op, ProduceOutcome::Unknown);
             }

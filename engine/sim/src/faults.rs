@@ -77,7 +77,8 @@ impl World {
     }
 
     fn postpone(&mut self, planned: Planned, rng: &mut Rng) {
-        let (seed, delay) = (rng.next_u64(), rng.between(100 * MS, 500 * MS));
+        let seed = rng.next_u64();
+        let delay = rng.between(100 * MS, 500 * MS);
         let event = Event::Fault(Planned { seed, ..planned });
         self.queue.push(self.now + delay, event);
     }

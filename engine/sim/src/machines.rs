@@ -94,7 +94,8 @@ impl StateMachine for Latest {
 /// Generates a proposal that sets or deletes one to three random keys.
 pub(crate) fn command(random: u64) -> Proposal<'static> {
     let mut rng = Rng::new(random);
-    let (count, bytes_max) = (rng.between(1, 3), if rng.chance(10) { 4_000 } else { 60 });
+    let count = rng.between(1, 3);
+    let bytes_max = if rng.chance(10) { 4_000 } else { 60 };
     let record = |_| Record {
         key: Some(vec![rng.next_u64() as u8].into()),
         value: rng

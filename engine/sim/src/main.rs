@@ -150,12 +150,15 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    let made = |seed| match args.healthy {
-        true => Scenario::healthy(seed, args.minutes.max(1) * 60 * S, args.full_load),
-        false => Scenario {
-            mutant,
-            ..Scenario::of(seed)
-        },
+    let made = |seed| {
+        if args.healthy {
+            Scenario::healthy(seed, args.minutes.max(1) * 60 * S, args.full_load)
+        } else {
+            Scenario {
+                mutant,
+                ..Scenario::of(seed)
+            }
+        }
     };
     match args.seed {
         Some(seed) => run_one_seed(made(seed).cut_to(&cut), holding, args.trace),

@@ -190,7 +190,9 @@ counts! {
 
 impl fmt::Display for Stats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seeds, simulated_s, events) = (self.seeds, self.simulated / S, self.events);
+        let seeds = self.seeds;
+        let simulated_s = self.simulated / S;
+        let events = self.events;
         write!(
             f,
             "{seeds} seeds, {simulated_s} simulated s, {events} events: "

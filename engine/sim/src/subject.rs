@@ -166,11 +166,12 @@ fn compare(
     end: u64,
     advice: &str,
 ) -> Result<(), String> {
-    match sum_of(state)? == expected {
-        true => Ok(()),
-        false => Err(format!(
+    if sum_of(state)? == expected {
+        Ok(())
+    } else {
+        Err(format!(
             "the snapshot at offset {end} differs from that of a reference state. {advice}"
-        )),
+        ))
     }
 }
 
@@ -246,10 +247,8 @@ impl<S: StateMachine<Output: PartialEq + Debug>> Subject for Typed<S> {
         order: Order,
         disk: &SimDisk,
     ) -> Result<Option<Report>, String> {
-        let (applier, is_load) = (
-            self.appliers.get_mut(&node).expect("it runs"),
-            order.is_load(),
-        );
+        let applier = self.appliers.get_mut(&node).expect("it runs");
+        let is_load = order.is_load();
         let report = applier.carry_out(order, disk);
         let state = applier.state();
         // A compacted snapshot has only some of the records, so their outputs differ.

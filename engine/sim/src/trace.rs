@@ -79,7 +79,9 @@ impl Trace {
     /// Prints a line if printing is enabled, without affecting the hash.
     pub fn print_line(&self, at: Nanos, who: impl Into<EventSource>, what: fmt::Arguments<'_>) {
         if self.is_printing {
-            let (ms, us, who) = (at / MS, at % MS / US, who.into());
+            let ms = at / MS;
+            let us = at % MS / US;
+            let who = who.into();
             println!("{ms:6}.{us:03} ms  {who:<10}{what}");
         }
     }

@@ -341,9 +341,10 @@ impl World {
         self.check_final_logs()?;
         self.wipe_all_but_one()?;
         let has_faults = self.scenario.mutant.is_none() && !self.scenario.faults.is_empty();
-        match has_faults && self.program.is_none() {
-            true => bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace),
-            false => Ok(()),
+        if has_faults && self.program.is_none() {
+            bootstrap::run(&self.scenario, &mut self.stats, &mut self.trace)
+        } else {
+            Ok(())
         }
     }
 

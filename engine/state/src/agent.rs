@@ -209,7 +209,8 @@ impl Agent {
                         admitted_at: now.instant,
                         caller,
                     };
-                    let (versions, reads) = (&parts.versions, &mut parts.reads);
+                    let versions = &parts.versions;
+                    let reads = &mut parts.reads;
                     parts
                         .admission
                         .take(cx, open, needs_version, versions, reads);
@@ -224,9 +225,10 @@ impl Agent {
                         deadline,
                         caller,
                     };
-                    match is_stale {
-                        true => parts.running.start_local_read(cx, read),
-                        false => _ = parts.reads.enqueue(Some(read)),
+                    if is_stale {
+                        parts.running.start_local_read(cx, read)
+                    } else {
+                        _ = parts.reads.enqueue(Some(read));
                     }
                 }
                 Kind::Ask(request, caller) => parts.requests.take_own(LocalRequest {

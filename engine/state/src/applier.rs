@@ -126,7 +126,8 @@ impl<S: StateMachine> Applier<S> {
             Err(panic) => ("panicked", panic_text(&*panic).to_owned()),
         };
         self.has_failed = true;
-        let ((method, offset), name) = (self.running, S::NAME);
+        let (method, offset) = self.running;
+        let name = S::NAME;
         Some(Report::Failed(format!(
             "{method} of the state machine {name:?} {verb} at offset {offset}: {cause}"
         )))
@@ -256,10 +257,12 @@ impl<S: StateMachine> Applier<S> {
             self.reach(end);
         }
         let has_begun = info.state.is_none() && self.next > Offset(0);
-        let (known, mut kept) = (self.next, Offset(0));
-        let held = match self.trailing_offset_gap.end == known {
-            true => self.trailing_offset_gap.start,
-            false => known,
+        let known = self.next;
+        let mut kept = Offset(0);
+        let held = if self.trailing_offset_gap.end == known {
+            self.trailing_offset_gap.start
+        } else {
+            known
         };
         while let Some(batch) = reader.next_batch()? {
             match StateBatch::decode(batch) {

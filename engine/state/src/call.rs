@@ -211,12 +211,13 @@ impl Calls {
 }
 
 fn check_version<S: StateMachine>(version: u16) -> Result<(), Error> {
-    match (1..=S::VERSION).contains(&version) {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!(
+    if (1..=S::VERSION).contains(&version) {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!(
             "version {version} is out of range. Use a version from 1 to this binary's VERSION, \
              which is {}",
             S::VERSION
-        ))),
+        )))
     }
 }

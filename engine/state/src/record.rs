@@ -114,12 +114,15 @@ impl Proposal<'_> {
         bytes_max: usize,
         needs_keys: bool,
     ) -> Result<Vec<u8>, String> {
-        let check_size = |bytes: usize| match bytes <= bytes_max {
-            true => Ok(()),
-            false => Err(format!(
-                "the proposal is too large: it has {bytes} bytes or more, and the limit is \
+        let check_size = |bytes: usize| {
+            if bytes <= bytes_max {
+                Ok(())
+            } else {
+                Err(format!(
+                    "the proposal is too large: it has {bytes} bytes or more, and the limit is \
                  {bytes_max}. Split it"
-            )),
+                ))
+            }
         };
         if self.records.is_empty() {
             return Err("the proposal has no record. Add one".to_owned());

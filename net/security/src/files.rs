@@ -90,7 +90,8 @@ mod tests {
     fn a_changed_file_is_noticed() {
         let dir = std::env::temp_dir().join(format!("quorate-files-{}", std::process::id()));
         fs::create_dir_all(&dir).unwrap();
-        let (one, none) = (dir.join("one"), dir.join("none"));
+        let one = dir.join("one");
+        let none = dir.join("none");
         fs::write(&one, "1").unwrap();
         let files = Files::default();
         assert_eq!(files.text(&one).unwrap(), "1");

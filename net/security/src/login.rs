@@ -218,7 +218,8 @@ impl Login {
         let is_plain = matches!(self.state, State::Chosen(Mechanism::Plain));
         if is_plain {
             self.look_up_users();
-            let (users, message) = (Arc::clone(&self.users), message.to_vec());
+            let users = Arc::clone(&self.users);
+            let message = message.to_vec();
             self.state = State::Checking(
                 hashing::run_on_hashing_thread(move || check_plain(&*users, &message)).into(),
             );
@@ -286,9 +287,10 @@ fn check_plain(users: &dyn Passwords, message: &[u8]) -> Result<String, Security
     if !other.is_empty() && other != user {
         return Err(SecurityError::new("a user cannot log in as another user"));
     }
-    match users.has_password(user, password) {
-        true => Ok((*user).to_owned()),
-        false => Err(wrong_password(user)),
+    if users.has_password(user, password) {
+        Ok((*user).to_owned())
+    } else {
+        Err(wrong_password(user))
     }
 }
 

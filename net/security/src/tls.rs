@@ -217,9 +217,10 @@ fn server_verifier(
         let fingerprint = Fingerprint::of(&[], &stores.rules);
         return Ok((Arc::new(AnyServer(algorithms)), fingerprint));
     }
-    let trusted = match stores.trusted.is_empty() {
-        true => rustls_native_certs::load_native_certs().certs,
-        false => stores.trusted.clone(),
+    let trusted = if stores.trusted.is_empty() {
+        rustls_native_certs::load_native_certs().certs
+    } else {
+        stores.trusted.clone()
     };
     if trusted.is_empty() {
         return Err(SecurityError::new(

@@ -40,10 +40,8 @@ impl Software {
 
     /// Identifies the client from an ApiVersions request. An unrecognized name changes nothing.
     fn identify_client(&mut self, request: &ApiVersionsRequest, client_id: Option<&str>) {
-        let (name, version) = (
-            &request.client_software_name,
-            &request.client_software_version,
-        );
+        let name = &request.client_software_name;
+        let version = &request.client_software_version;
         let is_older = OLDER_RELEASES.iter().any(|it| version.starts_with(it));
         if name == "kafka-python" {
             *self = Self::KafkaPython;

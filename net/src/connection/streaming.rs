@@ -76,7 +76,8 @@ impl Connection {
         let left_out = out.left_out.take()?;
         let bytes: usize = left_out.iter().map(|(_, records)| records.len()).sum();
         out.int32_at(0, i32::try_from(out.len() - LENGTH_SIZE + bytes).ok()?);
-        let (frame, mut from) = (Bytes::from(out.into_bytes()), 0);
+        let frame = Bytes::from(out.into_bytes());
+        let mut from = 0;
         self.stream.push(std::mem::take(&mut self.output).into());
         for (position, records) in left_out {
             self.stream.push(frame.slice(from..position));

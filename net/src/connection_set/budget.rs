@@ -28,7 +28,8 @@ impl ConnectionCount {
     /// Creates a counter that admits up to `max` connections.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
-        let (open, overflow) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let open = AtomicUsize::new(0);
+        let overflow = AtomicUsize::new(0);
         Arc::new(Self {
             open,
             overflow,
@@ -80,7 +81,8 @@ impl RequestBudget {
     /// Creates a budget of `max` bytes.
     #[must_use]
     pub fn new(max: usize) -> Arc<Self> {
-        let (used, waiting) = (AtomicUsize::new(0), AtomicUsize::new(0));
+        let used = AtomicUsize::new(0);
+        let waiting = AtomicUsize::new(0);
         Arc::new(Self { used, waiting, max })
     }
 

@@ -56,7 +56,8 @@ impl OneClient {
         let mut done = Vec::new();
         self.ring.turn(Wait::Until { timeout }, &mut done).unwrap();
         for completion in done {
-            let (user, kind) = (completion.user, completion.kind);
+            let user = completion.user;
+            let kind = completion.kind;
             self.set.on_completion(&mut self.ring, self.now, user, kind);
         }
         let request = self.set.next_request();

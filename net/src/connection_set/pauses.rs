@@ -223,7 +223,8 @@ mod tests {
 
     #[test]
     fn large_response_sends_one_chunk_per_produce_or_timer_until_appends_stop() {
-        let (mut one, mut received) = (streaming(), Vec::new());
+        let mut one = streaming();
+        let mut received = Vec::new();
         let piece = 1..=768 << 10;
         assert!(piece.contains(&drain(&mut one, &mut received)));
         assert_eq!(drain(&mut one, &mut received), 0);
@@ -239,7 +240,8 @@ mod tests {
 
     #[test]
     fn response_bytes_up_to_the_appended_amount_are_sent_without_a_pause() {
-        let (mut one, mut received) = (streaming(), Vec::new());
+        let mut one = streaming();
+        let mut received = Vec::new();
         drain(&mut one, &mut received);
         one.set.pauses.on_produce(one.now, 3 << 20);
         assert!((3 << 20..4 << 20).contains(&drain(&mut one, &mut received)));

@@ -17,7 +17,8 @@ impl ConnectionSet {
     /// A response that cannot be encoded in the request's version is a bug, but it only closes the
     /// connection, so that a client cannot crash the node.
     pub fn respond(&mut self, origin: Origin, response: &ApiResponse) {
-        let (index, editor) = (origin.connection.index, self.editor);
+        let index = origin.connection.index;
+        let editor = self.editor;
         let Some(open) = self.finish(origin) else {
             return;
         };
@@ -44,7 +45,8 @@ impl ConnectionSet {
                 self.account_and_mark_dirty(index);
             }
             Err(error) => {
-                let (api, version) = (response.api(), origin.version);
+                let api = response.api();
+                let version = origin.version;
                 tracing::error!(
                     %error,
                     ?api,
@@ -86,9 +88,10 @@ impl ConnectionSet {
         for origin in origins {
             let open = self.open_at(origin.connection.index);
             let may_read = open.is_some_and(|open| !open.security.has_lost_read());
-            match is_shared && may_read && origin.version == version {
-                true => self.respond_encoded(origin, |out| out.put(body.as_bytes())),
-                false => self.respond(origin, response),
+            if is_shared && may_read && origin.version == version {
+                self.respond_encoded(origin, |out| out.put(body.as_bytes()));
+            } else {
+                self.respond(origin, response);
             }
         }
         self.shared_body = body.into_bytes();

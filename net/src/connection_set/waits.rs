@@ -90,9 +90,10 @@ impl ConnectionSet {
         exchange: Box<(Inbound, ApiResponse)>,
         listed: Listed,
     ) {
-        let body = match self.limits.answers.is_exhausted() {
-            true => Err(TryRecvError::Empty),
-            false => listed.try_recv(),
+        let body = if self.limits.answers.is_exhausted() {
+            Err(TryRecvError::Empty)
+        } else {
+            listed.try_recv()
         };
         match (body, self.slots[id.index as usize].open.as_mut()) {
             (Err(TryRecvError::Empty), _) => self.keep_waiting(id, Wait::List(exchange, listed)),
@@ -150,7 +151,8 @@ impl ConnectionSet {
                             ))
                         });
                         let refusal = result.err().and_then(|error| {
-                            let (code, text) = (ErrorCode::INVALID_REQUEST, error.to_string());
+                            let code = ErrorCode::INVALID_REQUEST;
+                            let text = error.to_string();
                             with_error(&inbound.request, inbound.slot.version(), code, &text)
                         });
                         self.send_security_response(id.index, inbound, refusal.unwrap_or(response));

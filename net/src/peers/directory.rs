@@ -54,9 +54,10 @@ impl Directory {
     /// clients. Returns `None` if the endpoint is unknown.
     #[must_use]
     pub fn host_of(&self, leader: NodeId) -> Option<NodeId> {
-        let host = match self.without_clients.contains(&leader) {
-            true => self.own_id,
-            false => leader,
+        let host = if self.without_clients.contains(&leader) {
+            self.own_id
+        } else {
+            leader
         };
         self.get(host).map(|_| host)
     }

@@ -88,9 +88,10 @@ impl Peers {
                     .outbound
                     .enqueue(&request, link.next_correlation)
                     .is_ok();
-            match is_sent {
-                true => self.traffic.requests.add(1),
-                false => self.forwarded.push((*id, None)),
+            if is_sent {
+                self.traffic.requests.add(1);
+            } else {
+                self.forwarded.push((*id, None));
             }
             is_sent
         });

@@ -164,9 +164,10 @@ impl Reachability {
     /// enough time to respond.
     pub(super) fn on_connection_abandoned(&mut self, now: Instant, link: &Link) {
         let waited_ms = now.ms_since(link.waiting_since);
-        let is_silent = match link.outbound.is_ready() {
-            true => !link.in_flight.is_empty() && waited_ms >= SILENT_MS,
-            false => waited_ms >= OPEN_TIMEOUT_MS,
+        let is_silent = if link.outbound.is_ready() {
+            !link.in_flight.is_empty() && waited_ms >= SILENT_MS
+        } else {
+            waited_ms >= OPEN_TIMEOUT_MS
         };
         if !is_silent || is_probe(link.peer.id) {
             return;

@@ -56,7 +56,8 @@ impl Bench {
             has_slow_disk: false,
         });
         self.next_id += 1;
-        let (id, now) = (RequestId(self.next_id), Instant(ms * 1_000_000));
+        let id = RequestId(self.next_id);
+        let now = Instant(ms * 1_000_000);
         self.peers.send(&mut self.ring, now, to, id, request);
         self.peers.flush(&mut self.ring, now);
     }
@@ -158,7 +159,8 @@ fn late_dns_result_is_ignored_after_the_peer_has_moved() {
     bench.send("old.example", 9093, 0);
     bench.send("new.example", 9093, 2_000);
     assert_eq!(bench.look_ups(), ["old.example", "new.example"]);
-    let ((old, old_address), (new, new_address)) = (listen(), listen());
+    let (old, old_address) = listen();
+    let (new, new_address) = listen();
     bench.on_resolved("old.example", 9093, &[old_address]);
     bench.on_resolved("new.example", 9093, &[new_address]);
     bench.connects_to(&new, 2_000);

@@ -33,7 +33,8 @@ macro_rules! stamp_of {
 const NO_OFFSET: Offset = Offset(-2);
 
 fn to_wire(stamp: Stamp) -> NodeStamp {
-    let (first, marks) = (stamp.first_batch, stamp.landmarks);
+    let first = stamp.first_batch;
+    let marks = stamp.landmarks;
     NodeStamp {
         origin_epoch: marks.origin_epoch.unwrap_or_default(),
         alone_since: marks.alone_since.unwrap_or(NO_OFFSET),

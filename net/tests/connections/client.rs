@@ -38,7 +38,8 @@ fn batch(request: &ApiRequest) -> &[u8] {
 
 #[test]
 fn client_finds_the_leader_from_any_node() {
-    let (first, second) = (Port::open(), Port::open());
+    let first = Port::open();
+    let second = Port::open();
     let ports = [first.number(), second.number()];
     let bootstrap = [first.address()];
     first.serve(ListenerKind::Client, move |_| metadata(&ports, 2));
@@ -69,7 +70,9 @@ fn unreachable_node_is_skipped() {
 
 #[test]
 fn a_node_that_names_the_wrong_leader_is_not_asked_forever() {
-    let (wrong, deposed, leader) = (Port::open(), Port::open(), Port::open());
+    let wrong = Port::open();
+    let deposed = Port::open();
+    let leader = Port::open();
     let ports = [wrong.number(), deposed.number(), leader.number()];
     let bootstrap = [wrong.address(), leader.address()];
     wrong.serve(ListenerKind::Client, move |_| metadata(&ports, 2));
@@ -214,7 +217,8 @@ fn fetch_and_list_offsets_return_the_leaders_response() {
 
 #[test]
 fn controllers_are_found_by_describe_cluster_and_take_no_records() {
-    let (first, second) = (Port::open(), Port::open());
+    let first = Port::open();
+    let second = Port::open();
     let ports = [first.number(), second.number()];
     let bootstrap = [first.address()];
     first.serve(ListenerKind::Controller, move |request| {

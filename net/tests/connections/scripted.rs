@@ -74,7 +74,8 @@ impl Port {
         let script = Arc::new(Mutex::new(script));
         thread::spawn(move || {
             for stream in self.0.incoming() {
-                let (script, told) = (Arc::clone(&script), told.clone());
+                let script = Arc::clone(&script);
+                let told = told.clone();
                 let mut on_request = move |request: ApiRequest| {
                     let reply = script.lock().expect("no script panics")(&request);
                     let _ = told.send(request);

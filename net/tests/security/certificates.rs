@@ -33,7 +33,8 @@ fn ssl_client(values: &str) -> ClientSecurity {
 #[test]
 fn ca_certificate_is_accepted_as_a_leaf_only_if_directly_trusted() {
     let ours = Certificates::new("ours");
-    let (own, other) = (ours.path("own.pem"), ours.path("other.pem"));
+    let own = ours.path("own.pem");
+    let other = ours.path("other.pem");
     let mut authority = parameters("localhost", &["localhost"], NOW);
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     write(&own, &authority, None);
@@ -71,8 +72,10 @@ fn common_name_matches_the_host_only_without_alternative_names() {
 #[test]
 fn trusted_certificate_gets_a_warning_before_expiry_unless_renewed() {
     let ours = Certificates::new("ours");
-    let (node, all) = (ours.issue("node", &["localhost"], NOW), ours.path("all"));
-    let (mut trusted, key) = (ours.ca.clone(), KeyPair::generate().unwrap());
+    let node = ours.issue("node", &["localhost"], NOW);
+    let all = ours.path("all");
+    let mut trusted = ours.ca.clone();
+    let key = KeyPair::generate().unwrap();
     let day = std::time::Duration::from_secs(86_400);
     let today = date_time_ymd(1970, 1, 1) + std::time::UNIX_EPOCH.elapsed().unwrap();
     for (name, days) in [
@@ -96,10 +99,12 @@ fn trusted_certificate_gets_a_warning_before_expiry_unless_renewed() {
 
 #[test]
 fn renewed_certificate_that_other_nodes_would_refuse_is_not_taken() {
-    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
+    let ours = Certificates::new("ours");
+    let theirs = Certificates::new("theirs");
     let node = ours.issue("node", &["localhost"], NOW);
     let values = stores(&node, &ours.path("ca.pem"));
-    let (gate, peer) = (open(&ours, &values).unwrap(), ssl_client(&values));
+    let gate = open(&ours, &values).unwrap();
+    let peer = ssl_client(&values);
     let with_usage = |usage| {
         let mut parameters = parameters("node", &["localhost"], NOW);
         parameters.extended_key_usages = vec![usage];
@@ -159,7 +164,8 @@ fn openssl_files_load_or_the_error_gives_a_conversion_command() {
     assert_error_contains(&read("version-1", ""), "openssl x509 -req -extfile");
     assert_error_contains(&read("trusted", ""), "openssl x509 -in");
 
-    let (ours, key) = (Certificates::new("ours"), KeyPair::generate().unwrap());
+    let ours = Certificates::new("ours");
+    let key = KeyPair::generate().unwrap();
     let certificate = parameters("node", &[], NOW).self_signed(&key).unwrap();
     for (der, command) in [
         (&certificate.der()[..], "x509"),
@@ -201,9 +207,11 @@ fn acls_match_both_the_current_and_the_former_name_of_a_subject() {
 
 #[test]
 fn certificate_rules_restrict_what_a_ca_admits() {
-    let (ours, now) = (Certificates::new("ours"), (2020, 2999));
+    let ours = Certificates::new("ours");
+    let now = (2020, 2999);
     let stores = |name, hosts| {
-        let (own, ca) = (ours.issue(name, hosts, now), ours.path("ca.pem"));
+        let own = ours.issue(name, hosts, now);
+        let ca = ours.path("ca.pem");
         format!("ssl.keystore.location={own}\nssl.truststore.location={ca}\n")
     };
     let node = stores("node", &["localhost"]) + "ssl.client.auth=required\n";

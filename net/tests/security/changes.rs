@@ -242,7 +242,8 @@ fn no_change_of_a_user_locks_the_nodes_out() {
 #[test]
 fn refused_file_is_a_problem_until_it_is_corrected() {
     let (dir, settings) = with_files(Protocol::SaslPlaintext, "");
-    let (problems, now) = (Problems::default(), Instant(1));
+    let problems = Problems::default();
+    let now = Instant(1);
     let guard = Guard::load(settings, problems.clone(), None).unwrap();
     for (text, count) in [("deny WRITE topic:other * User:bob", 1), ("", 0)] {
         fs::write(dir.path().join("acls.txt"), text).unwrap();
@@ -256,11 +257,13 @@ fn refused_file_is_a_problem_until_it_is_corrected() {
 #[test]
 fn differing_authorizer_settings_are_reported_as_a_problem() {
     let (_dir, own) = with_files(Protocol::SaslPlaintext, "");
-    let (mut open, mut with_eve) = (own.clone(), own.clone());
+    let mut open = own.clone();
+    let mut with_eve = own.clone();
     open.allows_without_rule = true;
     with_eve.super_users.push("User:eve".to_owned());
     for (other, count) in [(own.clone(), 0), (open, 1), (with_eve, 1)] {
-        let (problems, later) = (Problems::default(), Instant(1).plus_ms(60_000));
+        let problems = Problems::default();
+        let later = Instant(1).plus_ms(60_000);
         let guard = Guard::load(own.clone(), problems.clone(), None).unwrap();
         let other = Guard::load(other, Problems::default(), None).unwrap();
         for now in [Instant(1), later] {

@@ -23,7 +23,9 @@ fn ca_parameters(name: &str, edit: Edit) -> CertificateParams {
 /// listener with this chain.
 fn verdicts(roots: &[Edit], intermediate: Edit) -> [Result<(), String>; 2] {
     let key = || KeyPair::generate().unwrap();
-    let (files, root_key, leaf_key) = (Certificates::new("other"), key(), key());
+    let files = Certificates::new("other");
+    let root_key = key();
+    let leaf_key = key();
     let mut trusted = files.ca.clone();
     for edit in roots {
         trusted += &ca_parameters("root", *edit)

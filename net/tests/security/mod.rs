@@ -131,7 +131,8 @@ fn meet(gate: &Gate, client: &ClientSecurity, host: &str) -> Ends {
     let mut node = Connection::new(ListenerKind::Client, Limits::default()).with_login(login);
     let mut channel = client.channel(host).unwrap();
     let mut outbound = Outbound::new("test").with_login(client.login());
-    let (mut node_end, mut client_end) = (Ok(()), Ok(()));
+    let mut node_end = Ok(());
+    let mut client_end = Ok(());
     for _ in 0..50 {
         while let Some(bytes) = channel.take_output(&mut outbound) {
             let taken = security.channel.received(&bytes, &mut node);
@@ -191,7 +192,8 @@ fn assert_error_contains(end: &Result<(), String>, part: &str) {
 
 #[test]
 fn trusted_certificates_are_accepted_and_others_refused() {
-    let (ours, theirs) = (Certificates::new("ours"), Certificates::new("theirs"));
+    let ours = Certificates::new("ours");
+    let theirs = Certificates::new("theirs");
     let now = (2020, 2999);
     let stores = |of: &Certificates, path: &str| {
         format!(

@@ -27,7 +27,8 @@ fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
 }
 
 fn completions(ring: &mut Ring) -> Vec<Completion> {
-    let (timeout, mut done) = (Some(Duration::from_millis(5)), Vec::new());
+    let timeout = Some(Duration::from_millis(5));
+    let mut done = Vec::new();
     ring.turn(Wait::Until { timeout }, &mut done).unwrap();
     done
 }
@@ -41,7 +42,8 @@ struct Authorities {
 
 impl Authorities {
     fn new() -> Self {
-        let (old, new) = (Certificates::new("old"), Certificates::new("new"));
+        let old = Certificates::new("old");
+        let new = Certificates::new("new");
         for name in ["both.pem", "trusted.pem"] {
             fs::write(new.path(name), [&*old.ca, &new.ca].concat()).unwrap();
         }
@@ -101,7 +103,8 @@ impl Running {
             port: socket.local_addr().unwrap().port(),
             ..Listener::default()
         });
-        let (shared, gates) = (Arc::clone(&listener), guard.gates(kind));
+        let shared = Arc::clone(&listener);
+        let gates = guard.gates(kind);
         spawn(move || {
             let limits = SetLimits {
                 connections: ConnectionCount::new(100),
@@ -185,9 +188,11 @@ fn a_certificate_that_has_expired_since_the_handshake_keeps_its_connection() {
     let all = Authorities::new();
     let guard = all.guard(&all.new, "node", "trusted.pem");
     let node = Running::start(&guard, ListenerKind::Client);
-    let (key, path) = (KeyPair::generate().unwrap(), all.new.path("brief.pem"));
+    let key = KeyPair::generate().unwrap();
+    let path = all.new.path("brief.pem");
     let now = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let (mut brief, end) = (parameters("brief", &[], NOW), now().as_secs() + 3);
+    let mut brief = parameters("brief", &[], NOW);
+    let end = now().as_secs() + 3;
     brief.not_after = date_time_ymd(1970, 1, 1) + Duration::from_secs(end);
     let signed = brief.signed_by(&key, &all.new.issuer).unwrap();
     fs::write(&path, signed.pem() + &key.serialize_pem()).unwrap();
@@ -227,7 +232,8 @@ fn handshake_begun_before_its_ca_was_removed_gains_no_access() {
     security.review(None).unwrap();
 
     let client = all.client(&all.old.issue("ann", &[], NOW));
-    let (mut channel, mut outbound) = (client.channel("localhost").unwrap(), Outbound::new("test"));
+    let mut channel = client.channel("localhost").unwrap();
+    let mut outbound = Outbound::new("test");
     let mut node = Connection::new(ListenerKind::Client, Limits::default());
     while !security.channel.is_open() {
         let bytes = channel.take_output(&mut outbound).unwrap();
@@ -262,7 +268,8 @@ fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
     let mut peers = Peers::start(2, Arc::new(identity), options);
     let mut ring = Ring::new(&RingConfig::available()).unwrap();
     for (id, other) in (2..).zip(&others) {
-        let (host, port) = ("127.0.0.1".into(), other.0.port);
+        let host = "127.0.0.1".into();
+        let port = other.0.port;
         let endpoint = Endpoint { host, port };
         let request = Request::EndQuorumEpoch(quorate_raft::EndQuorumEpochRequest {
             leader_id: 1,
@@ -275,7 +282,8 @@ fn a_link_ends_when_the_ca_of_its_peer_is_removed() {
         peers.send(&mut ring, Instant(0), to, RequestId(id as u64), request);
     }
     let mut turn = |seconds: u64| {
-        let (now, mut events) = (Instant(0).plus_ms(seconds * 1000), Vec::new());
+        let now = Instant(0).plus_ms(seconds * 1000);
+        let mut events = Vec::new();
         peers.on_tick(now);
         for done in completions(&mut ring) {
             peers.on_completion(&mut ring, now, done.user, done.kind);

@@ -173,7 +173,8 @@ impl FrameReader {
     #[inline]
     pub fn lend(&mut self, may_reserve: impl FnOnce(usize, usize) -> bool) -> Option<Vec<u8>> {
         let large = self.large.as_mut()?;
-        let (arrived, length) = (large.bytes.len(), large.length);
+        let arrived = large.bytes.len();
+        let length = large.length;
         (arrived < length && (large.is_reserved || may_reserve(arrived, length))).then(|| {
             (large.is_reserved, large.lent_bytes) = (true, arrived);
             large.bytes.reserve_exact(length - arrived);

@@ -203,9 +203,10 @@ impl Template {
         let is_same = self.has_records
             && reader.take(before.len(), "").ok()? == before
             && frame[before.len() + gap..] == *after;
-        let length = match self.is_flexible {
-            true => reader.compact_length("").ok()??,
-            false => usize::try_from(reader.int32("").ok()?).ok()?,
+        let length = if self.is_flexible {
+            reader.compact_length("").ok()??
+        } else {
+            usize::try_from(reader.int32("").ok()?).ok()?
         };
         (is_same && reader.remaining() == length + after.len())
             .then(|| frame.slice(reader.position()..before.len() + gap))

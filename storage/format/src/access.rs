@@ -120,7 +120,9 @@ pub fn access_edits_in(batch: &[u8]) -> Option<&[u8]> {
 #[doc(hidden)]
 #[must_use]
 pub fn without_access(batches: Bytes) -> Bytes {
-    let (mut shown, mut copied, mut at) = (Vec::new(), 0, 0);
+    let mut shown = Vec::new();
+    let mut copied = 0;
+    let mut at = 0;
     while let Some(Ok(header)) = batches.get(at..).map(BatchHeader::parse) {
         let end = at + header.size;
         let batch = batches.get(at..end);

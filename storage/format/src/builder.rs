@@ -183,7 +183,8 @@ impl BatchBuilder {
         let (attributes, mut fields) = rest.split_off(..length)?.split_first()?;
         let time = self.timestamp_delta(base_timestamp.wrapping_add(take_i64(&mut fields)?));
         take_i32(&mut fields)?;
-        let (out, index) = (&mut self.bytes, self.count.into());
+        let out = &mut self.bytes;
+        let index = self.count.into();
         put_length(
             out,
             1 + signed_bytes(time) + signed_bytes(index) + fields.len(),

@@ -140,7 +140,8 @@ impl Decompressor {
     ) -> Result<CheckedRecords, BatchError> {
         let header = BatchHeader::parse(batch)?;
         let Some(bytes) = batch.get(BATCH_HEADER_BYTES..header.size) else {
-            let (needed, found) = (header.size, batch.len());
+            let needed = header.size;
+            let found = batch.len();
             return Err(BatchError::Cut { needed, found });
         };
         let checked = self.check_stream(&header, bytes, bytes_max, keep);
@@ -438,7 +439,8 @@ impl Read for ZstdFrame<'_> {
             let mut input = InBuffer::around(self.bytes);
             let mut output = OutBuffer::around(&mut *into);
             let wanted = self.decoder.run(&mut input, &mut output)?;
-            let (taken, made) = (input.pos(), output.pos());
+            let taken = input.pos();
+            let made = output.pos();
             self.bytes = &self.bytes[taken..];
             self.is_over = wanted == 0;
             if made > 0 {

@@ -52,7 +52,8 @@ impl ConditionSettings {
 
     /// Changes one setting, like [`CleanupPolicy::set`](crate::CleanupPolicy::set).
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), PolicyError> {
-        let (value, [conditions, keys_max]) = (value.map(str::trim), Self::NAMES);
+        let value = value.map(str::trim);
+        let [conditions, keys_max] = Self::NAMES;
         if name.trim() == conditions {
             let text = value.unwrap_or("off");
             let known = VALUES

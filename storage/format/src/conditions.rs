@@ -45,7 +45,8 @@ pub fn is_misspelt_condition(name: &[u8]) -> bool {
 }
 
 fn resembles_condition(name: &[u8]) -> bool {
-    let (mut letters, mut count) = ([0; MISSPELT_BYTES_MAX], 0);
+    let mut letters = [0; MISSPELT_BYTES_MAX];
+    let mut count = 0;
     for letter in name.iter().filter(|byte| byte.is_ascii_alphabetic()) {
         letters[count] = letter.to_ascii_lowercase();
         count += 1;
@@ -248,7 +249,8 @@ mod tests {
                 count: 2,
             },
         ] {
-            let (name, value) = (condition.name(), condition.value());
+            let name = condition.name();
+            let value = condition.value();
             assert_eq!(
                 Condition::parse(name.as_bytes(), &value, |key| key),
                 Some(Ok(condition))

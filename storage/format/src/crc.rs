@@ -29,7 +29,8 @@ pub(crate) struct ZeroRunTables([[u32; 256]; 4]);
 impl ZeroRunTables {
     pub(crate) const fn new(bytes: usize) -> Self {
         let mut table = [[0; 256]; 4];
-        let (mut state, mut bit) = (1 << 31, 8 * bytes + 31);
+        let mut state = 1 << 31;
+        let mut bit = 8 * bytes + 31;
         while bit > 0 {
             state = (state >> 1) ^ ((state & 1) * POLYNOMIAL);
             bit -= 1;

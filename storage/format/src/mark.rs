@@ -260,9 +260,10 @@ impl Mark {
         let is_old = block[8..12] == OLD_VERSION;
         let shift = if is_old { START_FIELD_BYTES } else { 0 };
         let durable_position = u64::from_be_bytes(array(block, 48));
-        let start_position = match is_old {
-            true => durable_position,
-            false => u64::from_be_bytes(array(block, 72)),
+        let start_position = if is_old {
+            durable_position
+        } else {
+            u64::from_be_bytes(array(block, 72))
         };
         let mark = Self {
             segment_base: Offset(i64::from_be_bytes(array(block, 32))),
@@ -457,7 +458,8 @@ impl GroupSums {
 
     fn decode(block: &[u8], is_version_0: bool) -> Option<Self> {
         let shift = if is_version_0 { START_FIELD_BYTES } else { 0 };
-        let (counts_at, sums_at) = (COUNTS_AT - shift, SUMS_AT - shift);
+        let counts_at = COUNTS_AT - shift;
+        let sums_at = SUMS_AT - shift;
         let blocks = u32::from_be_bytes(array(block, counts_at)) as usize;
         let per_chunk = u32::from_be_bytes(array(block, counts_at + 4)) as usize;
         if blocks == 0 {

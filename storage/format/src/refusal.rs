@@ -80,7 +80,8 @@ impl LoggedRefusal {
             gap_crc: fields.get_u32(),
             error: ErrorCode(fields.get_i16()),
             failed: NAMES.get(usize::from(fields.get_u8())).map(|name| {
-                let (record, actual) = (fields.get_u32(), fields.get_i64());
+                let record = fields.get_u32();
+                let actual = fields.get_i64();
                 FailedCondition::new(record, name, (actual >= 0).then_some(Offset(actual)))
             }),
         })

@@ -122,7 +122,8 @@ pub fn select_records(
     wanted: impl Fn(KeyedRecord<'_>) -> bool,
     out: &mut Vec<u8>,
 ) {
-    let (start, mut count) = (out.len(), 0);
+    let start = out.len();
+    let mut count = 0;
     for index in 0..header.count {
         let found = match take_record(header, &mut plain, index) {
             Ok(found) if !wanted(found.record) => continue,
@@ -208,7 +209,8 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
             .map_err(|_| BatchError::Compression(codec))?
             .into(),
     };
-    let (bytes, limit) = (BATCH_HEADER_BYTES + packed.len(), BATCH_BYTES_LIMIT);
+    let bytes = BATCH_HEADER_BYTES + packed.len();
+    let limit = BATCH_BYTES_LIMIT;
     if bytes <= header.size.max(BATCH_BYTES_MAX) || count == 1 && bytes <= limit {
         out.extend(with_records(head, count, &packed));
         return Ok(());
@@ -217,7 +219,8 @@ fn pack(head: &[u8], count: i32, records: &[u8], out: &mut Vec<u8>) -> Result<()
         return Err(BatchError::TooLarge { bytes, limit });
     }
     drop(packed);
-    let (half, mut rest) = (count / 2, records);
+    let half = count / 2;
+    let mut rest = records;
     for index in 0..half {
         take_record(&header, &mut rest, index)?;
     }
@@ -319,14 +322,16 @@ mod tests {
     #[test]
     fn selected_records_never_take_more_bytes_than_their_batch() {
         let select = |batch: &[u8], wanted: &[i64]| {
-            let (header, mut out) = (BatchHeader::parse(batch).unwrap(), vec![9]);
+            let header = BatchHeader::parse(batch).unwrap();
+            let mut out = vec![9];
             let mut decompressor = Decompressor::new();
             let plain = decompressor.plain(&header, batch, u64::MAX).unwrap();
             let is_wanted = |record: KeyedRecord<'_>| wanted.contains(&record.offset.0);
             select_records(&header, batch, plain, is_wanted, &mut out);
             out.split_off(1)
         };
-        let (plain, packed) = (batch(), compressed(Codec::Zstd, 4));
+        let plain = batch();
+        let packed = compressed(Codec::Zstd, 4);
         let found = |batch: Vec<u8>| offsets(&mut Retainer::default(), &batch);
         assert!(select(&packed, &[]).is_empty());
         assert_eq!(select(&packed, &[41, 44]), packed);
@@ -369,7 +374,8 @@ mod tests {
         let mut head = batch();
         head[22] = 4;
         let batch = with_records(&head, 5, &compressor.compress(&records).unwrap());
-        let (header, mut retainer) = (BatchHeader::parse(&batch).unwrap(), Retainer::default());
+        let header = BatchHeader::parse(&batch).unwrap();
+        let mut retainer = Retainer::default();
         let kept = retainer.retain(&header, &batch, |record| record.offset != Offset(42));
         let kept = kept.unwrap().unwrap();
         let mut found = Vec::new();

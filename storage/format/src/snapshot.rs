@@ -338,7 +338,8 @@ impl SnapshotHeader {
                 }
                 HISTORY_TAG => {
                     let mut field = field.get(..16)?;
-                    let (origin, id) = (field.get_u64(), field.get_u64());
+                    let origin = field.get_u64();
+                    let id = field.get_u64();
                     header.history = Some(HistoryId { origin, id });
                 }
                 PROTECTION_TAG => header.protection = *field.first()?,

@@ -205,7 +205,8 @@ fn take_voter(value: &mut &[u8]) -> Option<LoggedVoter> {
     let key = take_key(value)?;
     let mut listeners = Vec::new();
     for _ in 0..take_count(value)? {
-        let (name, host) = (take_text(value)?, take_text(value)?);
+        let name = take_text(value)?;
+        let host = take_text(value)?;
         let port = u16::from_be_bytes(take_array(value)?);
         skip_tags(value)?;
         let host = host.into();
@@ -287,7 +288,8 @@ mod tests {
         let mut seen = 0;
         for (label, batch) in golden() {
             let header = BatchHeader::parse(&batch).unwrap();
-            let (base, epoch) = (header.base_offset, header.epoch);
+            let base = header.base_offset;
+            let epoch = header.epoch;
             let begins = label.starts_with("upgrade");
             let voters = decoded(&batch);
             let ours = voters_batch(base, epoch, header.base_timestamp, begins, &voters);

@@ -350,7 +350,8 @@ impl Disk for SimDisk {
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         let mut state = self.state();
-        let ((dir, from), (to_dir, to)) = (split(from), split(to));
+        let (dir, from) = split(from);
+        let (to_dir, to) = split(to);
         assert_eq!(dir, to_dir, "a rename stays in its directory");
         state.begin_change()?;
         let entries = state.dir(&dir)?;
@@ -368,7 +369,8 @@ impl Disk for SimDisk {
             .find(one)
             .and(state.find(other))
             .ok_or_else(not_found)?;
-        let ((dir, one), (other_dir, other)) = (split(one), split(other));
+        let (dir, one) = split(one);
+        let (other_dir, other) = split(other);
         assert_eq!(dir, other_dir, "an exchange stays in its directory");
         state.dir(&dir)?.change(DirChange::Exchange(one, other));
         state.check_alive()

@@ -172,7 +172,8 @@ mod tests {
 
     #[test]
     fn file_round_trips_and_a_damaged_one_has_no_ages() {
-        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        let disk = SimDisk::new();
+        let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
         let mut ages = Ages {
             running_ms: 90,

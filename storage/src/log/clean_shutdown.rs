@@ -109,7 +109,8 @@ pub(crate) fn read_clean_shutdown<D: Disk>(
         }
     };
     if !(0..=1).contains(&json.version) {
-        let (found, supported) = (json.version, "0 and 1");
+        let found = json.version;
+        let supported = "0 and 1";
         return Err(StateFileError::Version {
             path,
             found,

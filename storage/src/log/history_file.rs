@@ -64,7 +64,8 @@ fn read_name<D: Disk>(disk: &D, dir: &Path) -> Result<u64, StateFileError> {
 
 fn encode(stored: &StoredHistory) -> String {
     let HistoryId { origin, id } = stored.history;
-    let (epoch, committed) = (stored.origin_epoch.0, stored.committed.0);
+    let epoch = stored.origin_epoch.0;
+    let committed = stored.committed.0;
     let joined = stored.joined_epoch.0;
     let version = match stored.gap {
         Gap::Settled => 1,

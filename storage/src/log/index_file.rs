@@ -132,7 +132,9 @@ pub(crate) fn find_entry(
     base: Offset,
     offset: Offset,
 ) -> io::Result<Option<IndexEntry>> {
-    let (mut found, mut low, mut high) = (None, 0, entry_count(file)?);
+    let mut found = None;
+    let mut low = 0;
+    let mut high = entry_count(file)?;
     while low < high {
         let middle = low + (high - low) / 2;
         let entry = entry(file, base, middle)?;

@@ -216,7 +216,8 @@ impl<D: Disk> Job<D> {
     /// Runs the job, blocking the calling thread.
     #[must_use]
     pub fn run(self) -> JobDone<D> {
-        let (disk, dir) = (&self.disk, &self.dir);
+        let disk = &self.disk;
+        let dir = &self.dir;
         let result = match self.kind {
             Kind::Roll(base) => roll(disk, dir, base).map(|()| Done::Rolled),
             Kind::Truncate(truncate) => truncate.run(disk, dir),
@@ -258,7 +259,8 @@ impl<D: Disk> Job<D> {
                 retriable_if_disk_full(trimmed, RetryState::Trim(trim.start))
             }
             Kind::Replace(replace) => {
-                let (at, generation) = (replace.at, replace.generation);
+                let at = replace.at;
+                let generation = replace.generation;
                 replace.run(disk, dir).map(|active| Done::Replaced {
                     at,
                     generation,
@@ -326,9 +328,10 @@ impl<D: Disk> Truncate<D> {
         let Some(&segment) = holder.filter(|_| end <= self.flushed_end) else {
             return Err(self.not_here(dir, end, "the offset is outside the log"));
         };
-        let unfinished = match segment < end {
-            true => Some(self.find_end(disk, dir, segment)?),
-            false => None,
+        let unfinished = if segment < end {
+            Some(self.find_end(disk, dir, segment)?)
+        } else {
+            None
         };
         KnownEnd::sealing(end).write(disk, dir)?;
         unlink_segments_after(disk, dir, &self.segments, segment)?;

@@ -34,7 +34,8 @@ impl LogStart {
         } else {
             "ready"
         };
-        let (offset, epoch) = (self.at.offset.0, self.at.epoch.0);
+        let offset = self.at.offset.0;
+        let epoch = self.at.epoch.0;
         let text = format!("1 {offset} {epoch} {state}");
         let sum = crc32c(text.as_bytes());
         format!("{text} {sum:08x}\n")
@@ -92,7 +93,8 @@ mod tests {
 
     #[test]
     fn file_round_trips_and_a_damaged_one_is_refused() {
-        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        let disk = SimDisk::new();
+        let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
         assert_eq!(LogStart::read(&disk, dir).unwrap(), None);
         let at = OffsetAndEpoch::new(Offset(77), Epoch(3));

@@ -37,9 +37,10 @@ pub(crate) fn read_marks<F: DiskFile>(
     let Some(identity) = identity else {
         // Only checked without an identity. Otherwise a foreign mark may just be a client's record
         // at the end of a sealed segment.
-        return Ok(match blocks().any(is_mark) {
-            true => Marks::OfAnotherLog,
-            false => Marks::None,
+        return Ok(if blocks().any(is_mark) {
+            Marks::OfAnotherLog
+        } else {
+            Marks::None
         });
     };
     let decoded = blocks().map(|block| Mark::decode(block, identity, base));
@@ -100,9 +101,10 @@ pub(crate) fn damage_in_group<F: DiskFile>(
             0
         };
         // Bytes past the group's end may belong to the next group.
-        let own = match mark.sums.are_of_whole_blocks() {
-            true => wanted,
-            false => wanted.min((mark.end_position - start) as usize),
+        let own = if mark.sums.are_of_whole_blocks() {
+            wanted
+        } else {
+            wanted.min((mark.end_position - start) as usize)
         };
         match mark.sums.judge(index, &buf[..own], prefix) {
             ChunkState::Landed => {}

@@ -216,9 +216,10 @@ impl Outline {
         self.due_bytes = self.interval.max(copied * LOG_TO_MEMORY_RATIO);
         self.insert(self.points.len(), point);
         while self.memory_bytes > MEMORY_BYTES_MAX || self.points.len() > POINTS_MAX {
-            match self.points.len() > POINTS_MIN {
-                true => self.merge_adjacent(),
-                false => self.restart(self.end),
+            if self.points.len() > POINTS_MIN {
+                self.merge_adjacent();
+            } else {
+                self.restart(self.end);
             }
         }
     }
@@ -232,7 +233,8 @@ impl Outline {
             |at: &usize| self.points[*at].log_bytes + self.points[at + 1].log_bytes <= average;
         let mut places = (self.cursor..pairs).chain(0..pairs);
         let at = places.find(is_close).expect("not all exceed the average");
-        let (earlier, later) = (self.remove(at), self.remove(at));
+        let earlier = self.remove(at);
+        let later = self.remove(at);
         self.insert(at, later.merged_with(&earlier));
         self.cursor = at + 1;
     }

@@ -225,7 +225,8 @@ impl Producer {
     }
 
     fn check(&self, batch: &ProducerBatch) -> Result<SequenceCheck, SequenceError> {
-        let (producer_id, found) = (self.id, batch.producer_epoch);
+        let producer_id = self.id;
+        let found = batch.producer_epoch;
         if found < self.epoch {
             let current = self.epoch;
             return Err(SequenceError::OldEpoch {
@@ -460,7 +461,9 @@ impl Producers {
         let Some(moved) = self.slots.get(index as usize) else {
             return;
         };
-        let (id, older, newer) = (moved.producer.id, moved.older, moved.newer);
+        let id = moved.producer.id;
+        let older = moved.older;
+        let newer = moved.newer;
         self.by_id.insert(id, index);
         self.set_newer(older, index);
         self.set_older(newer, index);

@@ -201,9 +201,10 @@ impl<R: Deref<Target: DiskFile + Sized>> Scanner<R> {
             }
         }
         let loaded = self.window_start..self.window_start + self.window_filled as u64;
-        let kept = match loaded.contains(&start) {
-            true => (start - loaded.start) as usize..self.window_filled,
-            false => 0..0,
+        let kept = if loaded.contains(&start) {
+            (start - loaded.start) as usize..self.window_filled
+        } else {
+            0..0
         };
         (self.window_start, self.window_filled) = (start, kept.len());
         if count + BLOCK_BYTES > self.window.len() {
@@ -258,7 +259,8 @@ mod tests {
 
     #[test]
     fn segment_that_is_sealed_during_a_scan_is_read_to_its_end() {
-        let (disk, path) = (SimDisk::new(), Path::new("/log/segment"));
+        let disk = SimDisk::new();
+        let path = Path::new("/log/segment");
         disk.create_dir_all(Path::new("/log")).unwrap();
         let mut content = snapshot_header_batch(1);
         let end = content.len() as u64;

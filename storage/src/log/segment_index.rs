@@ -419,7 +419,8 @@ mod tests {
             let offset = Offset(batch.cast_signed());
             segment.add(offset, position, position + ENTRY_INTERVAL_BYTES);
         }
-        let (start, end) = (Offset(0), Offset(4));
+        let start = Offset(0);
+        let end = Offset(4);
         let mut index = SegmentIndex::new("/log".into(), start, end, vec![segment], Vec::new());
         assert_eq!(index.size_lower_bound(), 4 * ENTRY_INTERVAL_BYTES);
         index.on_truncated(Offset(3));

@@ -94,9 +94,10 @@ impl SegmentRepair {
             disk.file_bytes(&path)
                 .is_ok_and(|bytes| bytes == self.plan.end_position)
         };
-        match self.plan.is_last && !is_sealed() || self.has_later_records {
-            true => self.repair_active(disk, &path, fetch),
-            false => self.replace(disk, &path, fetch),
+        if self.plan.is_last && !is_sealed() || self.has_later_records {
+            self.repair_active(disk, &path, fetch)
+        } else {
+            self.replace(disk, &path, fetch)
         }
     }
 
@@ -159,9 +160,10 @@ impl SegmentRepair {
             write_all(&file, before, *at).during(Operation::Write, path)?;
         }
         file.sync_data().during(Operation::Flush, path)?;
-        match waiting.is_empty() {
-            true => Ok(done),
-            false => Ok(Repaired::Lacking(self.end)),
+        if waiting.is_empty() {
+            Ok(done)
+        } else {
+            Ok(Repaired::Lacking(self.end))
         }
     }
 
@@ -176,9 +178,10 @@ impl SegmentRepair {
         let walked = self.walk_batches(file, path, fetch, emit)?;
         let batches = walked.fetched;
         let is_at_end = self.has_later_records || walked.position == self.plan.end_position;
-        match walked.next == self.end && is_at_end {
-            true => Ok(Repaired::Whole { batches }),
-            false => Ok(Repaired::Lacking(walked.next)),
+        if walked.next == self.end && is_at_end {
+            Ok(Repaired::Whole { batches })
+        } else {
+            Ok(Repaired::Lacking(walked.next))
         }
     }
 
@@ -191,8 +194,11 @@ impl SegmentRepair {
         fetch: FetchRecords<'_>,
         emit: BatchCallback<'_>,
     ) -> Result<RepairPosition, StorageError> {
-        let (mut next, mut position, mut count) = (self.plan.base, 0, 0);
-        let (end, mut fetched) = (self.plan.end_position, Bytes::new());
+        let mut next = self.plan.base;
+        let mut position = 0;
+        let mut count = 0;
+        let end = self.plan.end_position;
+        let mut fetched = Bytes::new();
         let scan = |position| Scanner::new(file, position, end).during(Operation::Read, path);
         let mut scanner = scan(0)?;
         while next < self.end {
@@ -263,7 +269,8 @@ mod tests {
         let repair = index.repair(Offset(0), Offset(1)).unwrap();
         let whole = Repaired::Whole { batches: 0 };
         for (at, second_try) in [(5_000, whole), (9_000, Repaired::Lacking(Offset(1)))] {
-            let (disk, mut content) = (SimDisk::new(), batch.clone());
+            let disk = SimDisk::new();
+            let mut content = batch.clone();
             content.resize(65_536, 0);
             content[at] ^= 1;
             disk.create_dir_all(repair.dir()).unwrap();

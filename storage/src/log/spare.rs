@@ -111,9 +111,10 @@ impl<F> SpareInProgress<F> {
 
     /// Returns the number of bytes left to zero-fill.
     pub(crate) fn bytes_left(&self) -> u64 {
-        match self.is_renamed {
-            true => self.layout.data_bytes() - self.done,
-            false => self.layout.file_bytes() - self.done,
+        if self.is_renamed {
+            self.layout.data_bytes() - self.done
+        } else {
+            self.layout.file_bytes() - self.done
         }
     }
 
@@ -175,11 +176,13 @@ impl<F: DiskFile> SpareInProgress<F> {
         bytes: u64,
     ) -> Result<Option<SpareSegment<F>>, StorageError> {
         let named = dir.join(SPARE_NAME);
-        let path = match self.is_renamed {
-            true => named.clone(),
-            false => dir.join(SPARE_UNFINISHED_NAME),
+        let path = if self.is_renamed {
+            named.clone()
+        } else {
+            dir.join(SPARE_UNFINISHED_NAME)
         };
-        let (file, layout) = (self.open(disk, dir, &path)?, self.layout);
+        let file = self.open(disk, dir, &path)?;
+        let layout = self.layout;
         let mut zero_filled_end = layout.data_bytes();
         let allocate = || file.allocate(layout.file_bytes());
         if self.skips_zero_fill

@@ -38,9 +38,10 @@ impl NewBatch<'_> {
     /// fills its frame can be cached without a copy.
     #[must_use]
     pub fn of_frame(batch: Bytes, frame_bytes: usize) -> Self {
-        match batch.len() >= IN_PLACE_BYTES.max(frame_bytes - frame_bytes / 16) {
-            true => batch.try_into_mut().map_or_else(Self::Shared, Self::Own),
-            false => Self::Shared(batch),
+        if batch.len() >= IN_PLACE_BYTES.max(frame_bytes - frame_bytes / 16) {
+            batch.try_into_mut().map_or_else(Self::Shared, Self::Own)
+        } else {
+            Self::Shared(batch)
         }
     }
 

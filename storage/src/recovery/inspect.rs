@@ -106,14 +106,16 @@ pub(crate) fn read_directory<D: Disk>(
         Some(_) if has_kafka_opened => (None, None),
         clean => (identity, clean),
     };
-    let known_end = match clean.is_some() || has_kafka_opened {
-        true => None,
-        false => KnownEnd::read(disk, what.dir)?,
+    let known_end = if clean.is_some() || has_kafka_opened {
+        None
+    } else {
+        KnownEnd::read(disk, what.dir)?
     };
     let mut segments = segments_of(&names);
-    let known_start = match has_kafka_opened {
-        true => None,
-        false => LogStart::read(disk, what.dir)?,
+    let known_start = if has_kafka_opened {
+        None
+    } else {
+        LogStart::read(disk, what.dir)?
     };
     let log_start = match known_start {
         Some(start) => start.at.offset,

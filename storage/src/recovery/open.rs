@@ -44,10 +44,8 @@ pub fn open_log<D: Disk>(
     };
     finish_replacing(&disk, &config.dir)?;
     let directory = read_directory(&disk, &inspection)?;
-    let (snapshots, damaged) = (
-        directory.snapshots.clone(),
-        directory.damaged_snapshots.clone(),
-    );
+    let snapshots = directory.snapshots.clone();
+    let damaged = directory.damaged_snapshots.clone();
     let mut found = match trust(&disk, &inspection, &directory) {
         Some(found) => found,
         None => {

@@ -86,10 +86,8 @@ pub fn mend_log<D: Disk>(
         return Ok(Mended::Unsafe);
     };
     let names = disk.list(dir).during(Operation::List, dir)?;
-    let (identity, epochs) = (
-        read_log_identity(disk, dir)?,
-        read_epoch_checkpoint(disk, dir)?,
-    );
+    let identity = read_log_identity(disk, dir)?;
+    let epochs = read_epoch_checkpoint(disk, dir)?;
     // A Kafka log does not record how much was durable.
     let is_ours = !names.iter().any(|name| is_kafkas_producers(name));
     let (Some(identity), Some(epochs), true) = (identity, epochs, is_ours) else {
@@ -264,7 +262,8 @@ impl<D: Disk> DamagedLog<'_, D> {
         data_bytes: Option<u64>,
         others: &mut dyn OtherCopies,
     ) -> Result<Mended, StorageError> {
-        let (base, end) = (offsets.start, offsets.end);
+        let base = offsets.start;
+        let end = offsets.end;
         let segment = IndexedSegment::sealed(base, data_bytes.unwrap_or(SEGMENT_BYTES_LIMIT));
         let dir = self.dir.to_path_buf();
         let index = SegmentIndex::new(dir, base, end, vec![segment], self.epochs.clone());
@@ -334,7 +333,8 @@ impl<D: Disk> DamagedLog<'_, D> {
         let last = self.epochs.iter().rfind(|entry| entry.start_offset < end);
         match last.filter(|_| !is_log_end) {
             Some(last) => {
-                let (offset, epoch) = (end, last.epoch);
+                let offset = end;
+                let epoch = last.epoch;
                 let start = LogStart {
                     at: OffsetAndEpoch { offset, epoch },
                     is_replacing: false,
@@ -378,7 +378,8 @@ impl<D: Disk> DamagedLog<'_, D> {
 
     /// Raises the epoch in `quorum-state` to `epoch`, because the log must never be ahead of it.
     fn raise_epoch(&self, epoch: Epoch) -> Result<(), RecoveryError> {
-        let (disk, dir) = (self.disk, self.dir);
+        let disk = self.disk;
+        let dir = self.dir;
         if read_quorum_state(disk, dir)?.is_none_or(|stored| stored.epoch >= epoch) {
             return Ok(());
         }
@@ -386,9 +387,10 @@ impl<D: Disk> DamagedLog<'_, D> {
             epoch,
             ..ElectionState::default()
         };
-        let written = match log_stores_voter_set(disk, dir)? {
-            true => write_quorum_state_without_voters(disk, dir, &election),
-            false => write_quorum_state(disk, dir, &election, &[]),
+        let written = if log_stores_voter_set(disk, dir)? {
+            write_quorum_state_without_voters(disk, dir, &election)
+        } else {
+            write_quorum_state(disk, dir, &election, &[])
         };
         Ok(written.during(Operation::WriteStateFile, &dir.join(QUORUM_STATE_NAME))?)
     }

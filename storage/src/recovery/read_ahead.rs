@@ -148,7 +148,8 @@ impl ReadAhead {
         let header = BatchHeader::parse(start).map_err(ScanError::Fault)?;
         let size = header.size;
         if size > left {
-            let (needed, found) = (size, left);
+            let needed = size;
+            let found = left;
             return Err(ScanError::Fault(BatchError::Cut { needed, found }));
         }
         let batch = self.bytes(size)?;
@@ -371,7 +372,8 @@ mod tests {
     #[test]
     fn unreadable_block_is_reported_at_its_position() {
         let whole = segment();
-        let (disk, path) = (SimDisk::new(), Path::new("/d/0"));
+        let disk = SimDisk::new();
+        let path = Path::new("/d/0");
         disk.put(path, &whole);
         disk.make_unreadable(path, 100 * 4096);
         std::thread::scope(|scope| {

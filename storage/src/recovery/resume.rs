@@ -139,7 +139,8 @@ impl fmt::Display for RecoveryReport {
             )?;
         }
         if let Some(torn) = &self.torn {
-            let (file, at) = (torn.segment.display(), torn.position);
+            let file = torn.segment.display();
+            let at = torn.position;
             write!(
                 f,
                 "; removed an unfinished write from {file} at byte {at} ({})",
@@ -487,9 +488,10 @@ impl<D: Disk> Repair<'_, D> {
         let identity = LogIdentity(id);
         let names_voters =
             !self.inspection.voter_sets.is_empty() || self.inspection.first_voters.is_some();
-        let content = match names_voters {
-            true => encode_log_identity_with_voters(identity),
-            false => encode_log_identity(identity),
+        let content = if names_voters {
+            encode_log_identity_with_voters(identity)
+        } else {
+            encode_log_identity(identity)
         };
         self.write_file(LOG_IDENTITY_NAME, &content)?;
         Ok((identity, names_voters))
@@ -523,7 +525,8 @@ fn rewrite<D: Disk>(file: &D::File, path: &Path, from: u64, to: u64) -> Result<(
     if from == to {
         return Ok(());
     }
-    let (mut at, end) = (block_floor(from), block_ceil(to));
+    let mut at = block_floor(from);
+    let end = block_ceil(to);
     while at < end {
         let count = STEP_BYTES.min(end - at) as usize;
         let mut buf = AlignedBuf::zeroed(count);

@@ -29,7 +29,8 @@ pub(crate) fn valid_snapshots<D: Disk>(
         let id = parse_snapshot_id(name);
         !is_bootstrap_snapshot(name) && id.is_some_and(|id| id.offset >= log_start)
     };
-    let (mut sound, mut fault) = (Vec::new(), None);
+    let mut sound = Vec::new();
+    let mut fault = None;
     // The names are sorted.
     for name in names.iter().filter(is_later) {
         match open_checked(disk, &dir.join(name)) {

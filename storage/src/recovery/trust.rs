@@ -29,7 +29,8 @@ pub(crate) fn trust<D: Disk>(
 ) -> Option<Found> {
     directory.identity?;
     let marker = directory.clean?;
-    let (end, epoch) = (marker.log_end_offset, marker.epoch);
+    let end = marker.log_end_offset;
+    let epoch = marker.epoch;
     let epochs = directory.checkpoint.clone()?;
     let start_epoch = directory.log_start.epoch;
     if epochs.last().map_or(start_epoch, |last| last.epoch) != epoch || epoch > what.quorum_epoch {

@@ -66,9 +66,10 @@ impl BatchOrder {
             self.id = first.place.map(|place| place.id);
             self.has_gaps = first.place.is_some();
             // The records of the header have no place in the log.
-            self.next = Some(match self.has_gaps {
-                true => Offset(0),
-                false => header.end_offset(),
+            self.next = Some(if self.has_gaps {
+                Offset(0)
+            } else {
+                header.end_offset()
             });
             return Ok(());
         };
@@ -95,9 +96,10 @@ impl BatchOrder {
 
     /// Checks, at the end of the file, that the footer was seen.
     pub(crate) fn end(&self) -> Result<(), Fault> {
-        match self.has_footer {
-            true => Ok(()),
-            false => Err(self.fault("the footer of a snapshot", "the end of the file")),
+        if self.has_footer {
+            Ok(())
+        } else {
+            Err(self.fault("the footer of a snapshot", "the end of the file"))
         }
     }
 }
@@ -193,11 +195,12 @@ impl StreamCheck {
     }
 
     pub(crate) fn end(&self) -> Result<(), Fault> {
-        match self.partial_batch.is_empty() {
-            true => self.order.end(),
-            false => Err(self
+        if self.partial_batch.is_empty() {
+            self.order.end()
+        } else {
+            Err(self
                 .order
-                .fault("the end of a batch", "the end of the file")),
+                .fault("the end of a batch", "the end of the file"))
         }
     }
 }

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn reordered_content_changes_the_hash_but_not_the_unordered_sum() {
         let first = digest(&["a=1 ", "b=2 "]);
-        let (reordered, changed) = (digest(&["b=2 a=1 "]), digest(&["a=1 b=3 "]));
+        let reordered = digest(&["b=2 a=1 "]);
+        let changed = digest(&["a=1 b=3 "]);
         assert_eq!(digest(&["a=", "1 b=2 "]), first);
         assert_ne!(reordered.hash, first.hash);
         assert_eq!(reordered.byte_sum, first.byte_sum);

@@ -316,9 +316,12 @@ impl SnapshotPlan {
         let Some(save) = &self.save else {
             return Ok(());
         };
-        let saved = save.run(|piece| match pace(piece.len() as u64) {
-            true => Ok(store(StateBatch::Piece(piece))?),
-            false => Err(SnapshotError::Stopped),
+        let saved = save.run(|piece| {
+            if pace(piece.len() as u64) {
+                Ok(store(StateBatch::Piece(piece))?)
+            } else {
+                Err(SnapshotError::Stopped)
+            }
         })?;
         let failed = |error| {
             std::io::Error::other(format!("the state machine cannot save its state: {error}"))
@@ -354,10 +357,11 @@ impl SnapshotPlan {
                 readable_from,
             }),
             cluster_id: self.cluster_id.clone().or(known),
-            producers: Some(match self.is_mutant(SnapshotMutant::ProducersForgotten) {
-                true => DerivedState::new(self.producers, summary.end.offset)
-                    .snapshot_newest(summary.end.offset),
-                false => summary.state.snapshot_newest(summary.end.offset),
+            producers: Some(if self.is_mutant(SnapshotMutant::ProducersForgotten) {
+                DerivedState::new(self.producers, summary.end.offset)
+                    .snapshot_newest(summary.end.offset)
+            } else {
+                summary.state.snapshot_newest(summary.end.offset)
             }),
             earlier: self.snapshot_times(summary.end.offset),
             first_tombstone: Some(Offset(i64::MAX)),

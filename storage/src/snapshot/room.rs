@@ -70,7 +70,8 @@ mod tests {
 
     #[test]
     fn vote_write_uses_the_snapshot_reservation_if_the_reserve_file_is_gone() {
-        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        let disk = SimDisk::new();
+        let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
         disk.put(&dir.join(SNAPSHOT_RESERVE_NAME), &vec![0; 1 << 20]);
         disk.limit_room(Some(disk.used_room()));
@@ -81,7 +82,8 @@ mod tests {
 
     #[test]
     fn snapshot_reservation_is_limited_to_the_free_space() {
-        let (disk, dir) = (SimDisk::new(), Path::new("/log"));
+        let disk = SimDisk::new();
+        let dir = Path::new("/log");
         disk.create_dir_all(dir).unwrap();
         let keep = |free: u64, held, wanted| {
             disk.limit_room(Some(free << 20));

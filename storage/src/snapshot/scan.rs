@@ -132,7 +132,9 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
         self.scanner.read_ahead_to(end)?;
         let offsets = self.parts.offsets(self.part);
         let first = offsets.as_ref().map_or(Offset(0), |offsets| offsets.start);
-        let (mut next, mut sum, mut is_ordered) = (first, 0_u32, true);
+        let mut next = first;
+        let mut sum = 0_u32;
+        let mut is_ordered = true;
         while self.position() < end
             && let Some(header) = self.scanner.peek()?
         {
@@ -145,12 +147,13 @@ impl<'a, F: DiskFile> SnapshotScanner<'a, F> {
             Some(stored) => *stored == sum,
             None => offsets.is_none_or(|offsets| is_ordered && next <= offsets.end),
         };
-        match is_right && self.position() == end {
-            true => Ok(()),
-            false => Err(ScanError::Fault(BatchError::Field {
+        if is_right && self.position() == end {
+            Ok(())
+        } else {
+            Err(ScanError::Fault(BatchError::Field {
                 field: "offset, epoch or length, at or after offset",
                 value: first.0,
-            })),
+            }))
         }
     }
 }

@@ -197,7 +197,8 @@ pub fn read_state<D: Disk, T>(
         .open(path, OpenMode::Read)
         .during(Operation::Open, path)?;
     let begin = || SnapshotScanner::of_records(&file, info).during(Operation::Read, path);
-    let (mut scanner, mut digester) = (begin()?, Digester::default());
+    let mut scanner = begin()?;
+    let mut digester = Digester::default();
     let mut steps = Steps { pause, bytes: 0 };
     loop {
         let position = scanner.position();

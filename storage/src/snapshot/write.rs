@@ -148,9 +148,10 @@ impl<'a, D: Disk> SnapshotWriter<'a, D> {
     /// Adds a batch from another snapshot or log. Control batches are skipped, unless they are a
     /// [`StateBatch`].
     pub(crate) fn copy(&mut self, header: &BatchHeader, batch: &[u8]) -> Result<(), StorageError> {
-        match header.is_control() {
-            true => StateBatch::decode(batch).map_or(Ok(()), |batch| self.add_for_state(batch)),
-            false => self.add(batch),
+        if header.is_control() {
+            StateBatch::decode(batch).map_or(Ok(()), |batch| self.add_for_state(batch))
+        } else {
+            self.add(batch)
         }
     }
 

@@ -233,7 +233,8 @@ pub fn inspect_snapshot(
     progress: Progress<'_>,
 ) -> Result<SnapshotContents, BackupError> {
     let info = open_snapshot(&FileDisk, path).map_err(to_backup_error(path))?;
-    let (mut batches, mut records) = (0, 0);
+    let mut batches = 0;
+    let mut records = 0;
     let see = |header: &BatchHeader, _: &[u8]| {
         progress(header.size as u64);
         if !header.is_control() {

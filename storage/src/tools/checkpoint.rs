@@ -62,9 +62,10 @@ impl CheckpointWriter {
     pub fn add(&mut self, batch: &[u8]) -> io::Result<()> {
         let header = BatchHeader::parse(batch).expect("a batch that was checked");
         assert_eq!(header.size, batch.len(), "size of the batch");
-        match header.is_control() {
-            true => Ok(()),
-            false => self.write(&mut batch.to_vec()),
+        if header.is_control() {
+            Ok(())
+        } else {
+            self.write(&mut batch.to_vec())
         }
     }
 
@@ -97,11 +98,13 @@ impl CheckpointWriter {
     #[doc(hidden)]
     pub fn settle(&mut self, end: Offset, epoch: Epoch, last_timestamp: i64) -> io::Result<()> {
         self.out.flush()?;
-        let (file, written) = (self.out.get_ref(), File::open(&self.temporary)?);
+        let file = self.out.get_ref();
+        let written = File::open(&self.temporary)?;
         let mut first = snapshot_header_batch(last_timestamp);
         stamp(&mut first, Offset(0), epoch);
         file.write_all_at(&first, 0)?;
-        let (mut position, bytes) = (first.len() as u64, written.metadata()?.len());
+        let mut position = first.len() as u64;
+        let bytes = written.metadata()?.len();
         while epoch != self.epoch && position < bytes {
             let mut front = [0; BATCH_HEADER_BYTES];
             written.read_exact_at(&mut front, position)?;
@@ -177,9 +180,10 @@ mod tests {
             next = header.end_offset();
             for record in records(&bytes[range]).unwrap() {
                 let record = record.unwrap();
-                match header.is_control() {
-                    true => control.push(decode_control_record(&record).unwrap()),
-                    false => values += 1,
+                if header.is_control() {
+                    control.push(decode_control_record(&record).unwrap());
+                } else {
+                    values += 1;
                 }
             }
         }

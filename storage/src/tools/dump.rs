@@ -203,7 +203,8 @@ impl Dump {
         let Some(current) = &mut self.current else {
             return Ok(None);
         };
-        let (path, position) = (&current.path, current.scanner.position());
+        let path = &current.path;
+        let position = current.scanner.position();
         let io_error = |source| DumpError::Io {
             path: path.clone(),
             source,

@@ -82,7 +82,8 @@ impl Remains {
         let Some((start, folder)) = line.trim_end().split_once(' ') else {
             return Ok(newest);
         };
-        let (kept, begun) = (dir.join(folder), newest.inspection.log_start);
+        let kept = dir.join(folder);
+        let begun = newest.inspection.log_start;
         if start.parse() != Ok(begun.offset.0)
             || !kept.is_dir()
             || newest.is_live_copy
@@ -140,7 +141,8 @@ impl Remains {
     /// sense.
     #[must_use]
     pub fn is_comparable(&self, other: &Self) -> bool {
-        let (ours, theirs) = (self.history.history, other.history.history);
+        let ours = self.history.history;
+        let theirs = other.history.history;
         let ids_agree = ours.id == theirs.id || ours.id == 0 || theirs.id == 0;
         let may_agree = ours.origin == theirs.origin && ids_agree
             || self.may_be_replica_of(other)
@@ -254,9 +256,12 @@ impl Remains {
         &self,
         mut see: impl FnMut(&BatchHeader, &[u8]) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        let (dir, found) = (&self.survivor.dir, &self.inspection);
-        let (mut next, end) = (found.log_start.offset, found.log_end);
-        let (segments, epochs) = (found.indexed.clone(), found.epochs.clone());
+        let dir = &self.survivor.dir;
+        let found = &self.inspection;
+        let mut next = found.log_start.offset;
+        let end = found.log_end;
+        let segments = found.indexed.clone();
+        let epochs = found.epochs.clone();
         let index = SegmentIndex::new(dir.clone(), next, end, segments, epochs);
         let damaged =
             |text: String| StorageError::new(Operation::Read, dir, 0, io::Error::other(text));

@@ -57,7 +57,8 @@ impl Restore<'_> {
         disk: &D,
         progress: &mut dyn FnMut(u64),
     ) -> Result<SnapshotInfo, BackupError> {
-        let (path, dir) = (self.path, self.dir);
+        let path = self.path;
+        let dir = self.dir;
         let backup = open_snapshot(disk, path).map_err(to_backup_error(path))?;
         let Some(readable_from) = backup.readable_from else {
             let path = path.to_path_buf();

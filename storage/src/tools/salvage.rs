@@ -47,9 +47,10 @@ impl Disk for FilteredDisk {
     }
 
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<LogFile> {
-        match self.hides(path) {
-            true => Err(io::ErrorKind::NotFound.into()),
-            false => FileDisk.open(path, mode),
+        if self.hides(path) {
+            Err(io::ErrorKind::NotFound.into())
+        } else {
+            FileDisk.open(path, mode)
         }
     }
 

@@ -122,9 +122,10 @@ impl Successor<'_> {
             is_data = !header.is_control() && header.end_offset() == known;
             Ok(header.end_offset() < known)
         })?;
-        match is_data {
-            true => Ok(known),
-            false => data_end_in(&FileDisk, &snapshot.path(&self.remains.survivor.dir)),
+        if is_data {
+            Ok(known)
+        } else {
+            data_end_in(&FileDisk, &snapshot.path(&self.remains.survivor.dir))
         }
     }
 

@@ -51,7 +51,8 @@ pub(super) fn prepare_swap(dir: &Path) -> Result<PathBuf, StorageError> {
 /// Removes the staging directories of a log replacement that has not started moving files.
 pub(super) fn abort_swap(dir: &Path) -> Result<(), StorageError> {
     assert!(!is_swap_interrupted(dir), "{}", dir.display());
-    let (new, old) = (dir.join(NEW), dir.join(OLD));
+    let new = dir.join(NEW);
+    let old = dir.join(OLD);
     none_if_not_found(fs::remove_dir_all(&new)).during(Operation::Remove, &new)?;
     sync(dir)?;
     none_if_not_found(fs::remove_dir(&old)).during(Operation::Remove, &old)?;
@@ -87,7 +88,8 @@ pub fn finish_swap(dir: &Path) -> Result<(), StorageError> {
     if !is_swap_interrupted(dir) {
         return Ok(());
     }
-    let (new, old) = (dir.join(NEW), dir.join(OLD));
+    let new = dir.join(NEW);
+    let old = dir.join(OLD);
     if old.exists() {
         // It holds only zeros, and the next start needs its room.
         let spare = dir.join(SPARE_NAME);

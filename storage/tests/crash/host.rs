@@ -209,7 +209,8 @@ impl Host {
     }
 
     fn write_mark(&mut self, io: &GroupIo<TestDisk>) -> io::Result<()> {
-        let (file, at) = (&*io.file, io.mark_position);
+        let file = &*io.file;
+        let at = io.mark_position;
         match self.disk.mistake {
             Some(Mistake::MarksHaveTwoSlots) => {
                 let slots = file.len()? - 4 * 4096;

@@ -206,7 +206,8 @@ pub fn check_image(model: &Model, image: TestDisk, rng: &mut Rng) -> Result<(), 
         again.candidates = vec![history_of(&found)];
         again.min_log_end += 1;
     }
-    let (sim, survival) = (&image.sim, rng.below(3));
+    let sim = &image.sim;
+    let survival = rng.below(3);
     match survival {
         0 => sim.crash_keeping(JOURNAL, &mut |_| false),
         1 => sim.crash_keeping(any_order(), &mut |_| rng.chance(50)),

@@ -137,7 +137,8 @@ fn cleanly_closed_log_opens_without_a_scan() {
     assert_eq!(found.opened.log_end, Offset(2000));
     assert_eq!(found.opened.epochs, [(1, 0), (2, 1000)]);
     assert!(found.read_all() == bytes_of(&batches));
-    let (less, more) = (read_by_open(small), read_by_open(large.duplicate()));
+    let less = read_by_open(small);
+    let more = read_by_open(large.duplicate());
     assert!(less < 16 * 1024 && more < 16 * 1024, "{less}, {more}");
     // Opening removes the clean shutdown marker, so the next open scans the whole log.
     open(&large, config(SEGMENT)).unwrap();
@@ -397,7 +398,8 @@ fn producer_state_survives_a_clean_stop() {
     let mut opened = open_log(disk.clone(), config(SEGMENT), common::QUORUM_EPOCH).unwrap();
     for number in 0..200 {
         let base = opened.writer.appended_end();
-        let (producer, sequence) = (i64::from(number % 7), number / 7);
+        let producer = i64::from(number % 7);
+        let sequence = number / 7;
         let builder = BatchBuilder::new(base, Epoch(1)).idempotent(producer, 3, sequence);
         let mut builder = builder;
         builder.push(NewRecord::value(0, &[7; 900]));

@@ -69,7 +69,8 @@ fn start(disk: &SimDisk, other: &mut FakePeer) -> Result<Driver<SimDisk>, Mended
 
 #[test]
 fn corruption_in_every_batch_is_repaired_without_losing_records() {
-    let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
+    let own = log_of(1, 13);
+    let mut other = fake_peer(1, 13);
     let records = own.read_all();
     for offset in 0..13 {
         for byte in [7, 15, 1_000] {
@@ -87,8 +88,10 @@ fn corruption_in_every_batch_is_repaired_without_losing_records() {
 
 #[test]
 fn missing_and_short_segments_are_repaired_after_a_clean_stop() {
-    let (own, mut other) = (log_of(1, 13), fake_peer(1, 13));
-    let (disk, records) = (own.disk.clone(), own.read_all());
+    let own = log_of(1, 13);
+    let mut other = fake_peer(1, 13);
+    let disk = own.disk.clone();
+    let records = own.read_all();
     own.close();
     disk.remove(&log_path(0)).unwrap();
     disk.edit(&log_path(5), |content| content.truncate(4_000));
@@ -127,7 +130,8 @@ fn records_removed_by_peers_are_replaced_only_by_a_covering_snapshot() {
             cleanup: Cleanup::Compact,
             ..CleanupPolicy::default()
         };
-        let (index, limits) = (&other.log.index, ProducerLimits::default());
+        let index = &other.log.index;
+        let limits = ProducerLimits::default();
         other.start = index.flushed_end();
         let plan = SnapshotPlan::new(index, None, other.start, policy, None, limits, 0);
         other.snapshot = plan.run(&other.log.disk, &mut |_| true).unwrap();

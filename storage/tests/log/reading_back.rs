@@ -65,13 +65,15 @@ impl Log {
             retention_ms: age_ms,
             ..CleanupPolicy::default()
         };
-        let (index, limits) = (&self.driver.index, ProducerLimits::default());
+        let index = &self.driver.index;
+        let limits = ProducerLimits::default();
         SnapshotPlan::new(index, before, self.end(), policy, None, limits, 1 << 40)
     }
 
     /// Builds the snapshot that `plan` describes on a copy of the disk.
     fn try_out(&self, plan: &SnapshotPlan) -> CreatedSnapshot {
-        let (disk, mut log_bytes) = (self.driver.disk.duplicate(), 0);
+        let disk = self.driver.disk.duplicate();
+        let mut log_bytes = 0;
         let mut count = |bytes| {
             log_bytes += bytes;
             true
@@ -136,7 +138,9 @@ fn voters(rng: &mut Rng) -> Vec<u8> {
 
 #[test]
 fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
-    let (mut log, mut rng, mut before) = (Log::new(), Rng(1), None);
+    let mut log = Log::new();
+    let mut rng = Rng(1);
+    let mut before = None;
     for round in 1..12 {
         log.fill(300, &mut rng);
         let (kept, state) = (log.end(), log.state.clone());
@@ -157,7 +161,9 @@ fn retention_reads_only_from_the_last_checkpoint_even_after_truncations() {
 
 #[test]
 fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
-    let (mut log, mut rng, mut before) = (Log::new(), Rng(2), None);
+    let mut log = Log::new();
+    let mut rng = Rng(2);
+    let mut before = None;
     log.fill(100, &mut rng);
     log.outline.restart(log.end());
     for expected in [log.driver.index.bytes(), 0] {
@@ -172,7 +178,8 @@ fn state_check_snapshot_reads_only_records_from_before_the_process_start() {
 
 #[test]
 fn checkpoints_do_not_let_a_record_without_a_timestamp_expire() {
-    let (mut log, mut rng) = (Log::new(), Rng(3));
+    let mut log = Log::new();
+    let mut rng = Rng(3);
     log.fill(200, &mut rng);
     let untimed = log.end();
     log.append(records(-1, &mut rng));

@@ -98,7 +98,8 @@ fn large_batches_are_read_once_in_steps_of_256_kib() {
 #[test]
 fn only_large_consumer_reads_may_be_deferred() {
     let (driver, _) = three_segments();
-    let (from, below) = (Offset(0), Offset(25));
+    let from = Offset(0);
+    let below = Offset(25);
     let of_consumer = |bytes| driver.index.plan_for_consumer(from, bytes, below).unwrap();
     assert!(of_consumer(1 << 20).may_wait());
     assert!(!of_consumer(64 << 10).may_wait());

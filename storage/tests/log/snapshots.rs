@@ -69,7 +69,8 @@ fn plan(
     policy: CleanupPolicy,
     now_ms: i64,
 ) -> SnapshotPlan {
-    let (index, end) = (&driver.index, driver.index.flushed_end());
+    let index = &driver.index;
+    let end = driver.index.flushed_end();
     let limits = ProducerLimits::default();
     SnapshotPlan::new(index, before, end, policy, None, limits, now_ms)
 }
@@ -329,7 +330,8 @@ fn every_changed_byte_of_a_snapshot_is_found_before_it_is_used() {
     update(&mut driver, &mut State::new(), 1, 12, &mut Rng(9));
     let snapshot = make(&driver, None, compact(), 10);
     update(&mut driver, &mut State::new(), 1, 1, &mut Rng(10));
-    let (path, end) = (snapshot.path(&dir()), snapshot.id.offset);
+    let path = snapshot.path(&dir());
+    let end = snapshot.id.offset;
     let check = SnapshotRead::check(&dir(), &snapshot, 0..snapshot.bytes);
     let records = SnapshotRead::records(&dir(), &snapshot, Offset(0), end, 1 << 20);
     let sound = records.run(&disk).unwrap();
@@ -472,7 +474,8 @@ fn check_state(driver: &Driver<SimDisk>, state: &State, at: u64) {
 }
 
 fn commit(driver: &mut Driver<SimDisk>, expected: &mut GroupOffsets, rng: &mut Rng) {
-    let (group, base) = (format!("g{}", rng.below(9)), driver.writer.appended_end());
+    let group = format!("g{}", rng.below(9));
+    let base = driver.writer.appended_end();
     let offset = (!rng.chance(20)).then(|| CommittedOffset {
         offset: base,
         epoch: Epoch(1),
@@ -493,9 +496,11 @@ fn offsets_of_groups_outlive_their_records_under_both_policies() {
             retention_bytes: 1,
             ..compact()
         };
-        let (disk, mut rng) = (SimDisk::new(), Rng(8));
+        let disk = SimDisk::new();
+        let mut rng = Rng(8);
         let mut driver = open(&disk, config(16 * 1024)).unwrap();
-        let (mut expected, mut before) = (GroupOffsets::default(), None);
+        let mut expected = GroupOffsets::default();
+        let mut before = None;
         for commits in [300, 2] {
             (0..commits).for_each(|_| commit(&mut driver, &mut expected, &mut rng));
             update(&mut driver, &mut State::new(), 1, 100, &mut rng);
@@ -516,9 +521,11 @@ fn offsets_of_groups_outlive_their_records_under_both_policies() {
 #[test]
 fn timestamp_search_matches_a_full_scan() {
     for seed in 1..6 {
-        let (disk, mut rng) = (SimDisk::new(), Rng(seed));
+        let disk = SimDisk::new();
+        let mut rng = Rng(seed);
         let mut driver = open(&disk, config(32 * 1024)).unwrap();
-        let (mut known, mut snapshot) = (TimeIndex::default(), None::<SnapshotInfo>);
+        let mut known = TimeIndex::default();
+        let mut snapshot = None::<SnapshotInfo>;
         // Offset, timestamp and key of each record that consumers can read.
         let mut all: Vec<(i64, i64, usize)> = Vec::new();
         for round in 0..4 {
@@ -526,8 +533,8 @@ fn timestamp_search_matches_a_full_scan() {
                 let base = driver.writer.appended_end();
                 let mut builder = BatchBuilder::new(base, Epoch(1));
                 for offset in (base.0..).take(1 + rng.below(3)) {
-                    let (timestamp, key) =
-                        ((offset + rng.below(200) as i64) / 10 * 10, rng.below(500));
+                    let timestamp = (offset + rng.below(200) as i64) / 10 * 10;
+                    let key = rng.below(500);
                     builder.push(NewRecord {
                         key: Some(&key.to_be_bytes()),
                         ..NewRecord::value(timestamp, &[0; 150])

@@ -427,7 +427,8 @@ fn closed_log_matches_kafkas_on_disk_format() {
 fn preallocation_runs_in_steps_concurrently_with_write_groups() {
     let disk = SimDisk::new();
     let mut driver = open(&disk, config(1 << 20)).unwrap();
-    let (mut steps, mut appends) = (0, 0);
+    let mut steps = 0;
+    let mut appends = 0;
     while appends < 90 {
         // Preallocation is paced by the rate at which the log fills.
         assert!(!driver.writer.has_spare() || appends > 40);
@@ -568,7 +569,8 @@ fn yielding_zero_fill_stays_just_ahead_of_the_log_end() {
 #[test]
 fn each_write_group_is_zero_padded_and_has_a_complete_recovery_mark() {
     let mut driver = open(&SimDisk::new(), config(8 << 20)).unwrap();
-    let (mut rng, mut log) = (common::Rng(1), driver.fill(1, 1, 700)[0].bytes.to_vec());
+    let mut rng = common::Rng(1);
+    let mut log = driver.fill(1, 1, 700)[0].bytes.to_vec();
     for tag in 0..600 {
         let largest = [300, 300, 300, 5_000, 30_000][rng.below(5)];
         log.extend_from_slice(&driver.append(1, 200 + rng.below(largest), tag).bytes);

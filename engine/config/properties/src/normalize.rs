@@ -21,9 +21,10 @@ pub fn with_home(path: &Path) -> PathBuf {
 pub fn text_of(bytes: &[u8]) -> String {
     let text = decoded(bytes);
     // Otherwise CR-terminated lines would form a single line, which one comment could hide.
-    match text.contains('\r') {
-        true => text.replace("\r\n", "\n").replace('\r', "\n"),
-        false => text,
+    if text.contains('\r') {
+        text.replace("\r\n", "\n").replace('\r', "\n")
+    } else {
+        text
     }
 }
 

@@ -94,7 +94,8 @@ fn without_effect(values: &Values, settings: &NodeSettings) -> Vec<String> {
 
 /// Returns warnings about listeners that are left unsecured while others are secured.
 fn of_open_listeners(values: &Values, settings: &NodeSettings) -> Vec<String> {
-    let (file, all) = (values.path().display(), &settings.listeners);
+    let file = values.path().display();
+    let all = &settings.listeners;
     let mut warnings = Vec::new();
     let is_open = |one: &&ListenerSettings| {
         one.kind == ListenerKind::Controller

@@ -202,7 +202,8 @@ async fn transfer(runner: &CallRunner, id: i32, cause: &mut String) -> Result<()
 }
 
 async fn reassign(runner: &CallRunner, voters: &[i32]) -> Result<(), Error> {
-    let (mut client, began) = (connect(runner).await?, Instant::now());
+    let mut client = connect(runner).await?;
+    let began = Instant::now();
     let unknown = |error: ClientError| Error::Unknown(error.to_string());
     while let Err(error) = client.reassign_voters(Some(voters)).await {
         let ClientError::Server { error: code, .. } = error else {

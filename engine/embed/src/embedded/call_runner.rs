@@ -63,7 +63,8 @@ impl CallRunner {
             return Promise::ended(Err(Error::Unavailable(text)));
         }
         let (promise, pending) = Promise::pair();
-        let (runner, caller) = (Arc::clone(self), Arc::clone(&promise));
+        let runner = Arc::clone(self);
+        let caller = Arc::clone(&promise);
         let cannot_start = |error| Error::Unavailable(format!("cannot start the call: {error}"));
         let work = move || {
             let mut builder = tokio::runtime::Builder::new_current_thread();

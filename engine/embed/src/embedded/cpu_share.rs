@@ -44,7 +44,8 @@ mod tests {
 
     #[test]
     fn yielding_on_a_busy_cpu_at_most_doubles_the_run_time() {
-        let (step, time_slice) = (Duration::from_micros(100), Duration::from_millis(3));
+        let step = Duration::from_micros(100);
+        let time_slice = Duration::from_millis(3);
         let mut share = CpuShare::new();
         let start = share.next_yield_at + Duration::from_secs(60);
         let mut now = start;

@@ -47,7 +47,8 @@ impl<S: StateMachine> Node<S> {
                     .to_owned(),
             ));
         }
-        let (spec, setup) = (Spec::of::<S>().map_err(Error::Setup)?, config.read()?);
+        let spec = Spec::of::<S>().map_err(Error::Setup)?;
+        let setup = config.read()?;
         let server = &setup.server;
         let applier = catch_unwind(AssertUnwindSafe(|| Applier::new(state))).map_err(|panic| {
             Error::Setup(format!("next_offset panicked: {}", panic_text(&*panic)))

@@ -57,7 +57,8 @@ pub(super) fn recover(
         refuse_running(&voters, key.id)?;
     }
     remains.check_records()?;
-    let (log, gap) = (&remains.survivor, GapRule::or_clock(None));
+    let log = &remains.survivor;
+    let gap = GapRule::or_clock(None);
     let end = OffsetAndEpoch {
         offset: log.log_end,
         epoch: log.quorum_epoch.max(log.last_epoch),

@@ -46,7 +46,8 @@ pub(super) fn run<S: StateMachine>(
             link.progress.status().applied,
         )
         .map_err(|error| error.to_string())?;
-        let ((orders, ordered), own) = (channel(), Arc::clone(&link));
+        let (orders, ordered) = channel();
+        let own = Arc::clone(&link);
         let started = thread_group::spawn("apply", move || apply::run(applier, &ordered, &own));
         started.map_err(|error| format!("cannot start a thread: {error}"))?;
         let host = EmbeddedProcess {

@@ -197,7 +197,8 @@ impl Background {
             durable: Arc::default(),
             zero_fill_saving_ns: OnceLock::new(),
         });
-        let (mailbox, watched) = (Arc::clone(&results), Arc::clone(&shared));
+        let mailbox = Arc::clone(&results);
+        let watched = Arc::clone(&shared);
         thread_group::spawn("watch", move || {
             watch_log_directory(&watched.dir_watch, &mailbox, &ended, || {
                 watched.measure_disk();
@@ -252,9 +253,10 @@ impl Background {
 
     /// Runs a blocking job of the log writer.
     pub(crate) fn run_job(&self, job: Job<FileDisk>) {
-        let thread = match job.is_prepare() && !job.is_urgent() {
-            true => Thread::Spare,
-            false => Thread::Files,
+        let thread = if job.is_prepare() && !job.is_urgent() {
+            Thread::Spare
+        } else {
+            Thread::Files
         };
         let budget = Arc::clone(&self.shared.budget);
         self.run(thread, move |_| {
@@ -273,9 +275,10 @@ impl Background {
         let shared = Arc::clone(&self.shared);
         self.run(Thread::Votes, move |_| {
             let dir = &shared.log_dir;
-            let result = match are_voters_logged {
-                true => write_quorum_state_without_voters(&FileDisk, dir, &election),
-                false => write_quorum_state(&FileDisk, dir, &election, &shared.voters),
+            let result = if are_voters_logged {
+                write_quorum_state_without_voters(&FileDisk, dir, &election)
+            } else {
+                write_quorum_state(&FileDisk, dir, &election, &shared.voters)
             };
             if result.is_ok() {
                 shared.durable.on_election_stored(election.epoch);
@@ -348,7 +351,8 @@ impl Background {
             _ => (Thread::Downloads, 0),
         };
         let share = Share::new(&self.shared.budget, per_log_byte);
-        let (appended, deadline) = (self.shared.appended.clone(), share.deadline());
+        let appended = self.shared.appended.clone();
+        let deadline = share.deadline();
         self.run(thread, move |_| {
             let mut pace = SnapshotPace::new(appended);
             let mut step = Some(share.next_step(deadline));
@@ -371,9 +375,10 @@ impl Background {
     }
 
     pub(crate) fn check(&self, check: BatchCheck) {
-        let thread = match check.is_for_reader() {
-            true => Thread::Filters,
-            false => Thread::Checks,
+        let thread = if check.is_for_reader() {
+            Thread::Filters
+        } else {
+            Thread::Checks
         };
         self.run(thread, |worker| {
             Done::Checked(check.run(&mut worker.decompressor))

@@ -225,7 +225,8 @@ mod tests {
         client.write_all(&REQUEST).unwrap();
         let mut server = client_loop(listener);
         let now = server.clock.instant();
-        let (ring, connections) = (&mut server.ring, &mut server.connections);
+        let ring = &mut server.ring;
+        let connections = &mut server.connections;
         quorate_testbed::wait_for("a ready connection", || {
             let mut completions = Vec::new();
             connections.on_tick(ring, now);

@@ -104,7 +104,8 @@ mod tests {
 
     #[test]
     fn pause_is_proportional_to_commit_delay_bounded_and_ignores_noise() {
-        let (budget, now) = (DiskBudget::default(), Instant(0).plus_ms(1000));
+        let budget = DiskBudget::default();
+        let now = Instant(0).plus_ms(1000);
         for delay_ns in [500_000, -500_000].repeat(100) {
             budget.charge(now, delay_ns);
             assert_eq!(budget.pause_at(now), Duration::ZERO);

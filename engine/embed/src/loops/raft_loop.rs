@@ -238,7 +238,8 @@ impl RaftLoop {
     ) -> Result<Option<String>, LoopError> {
         self.state = state.map(Box::new);
         let mut now = self.clock.read();
-        let (mut last, mut taken) = (LastRequests::default(), WorkBuffers::default());
+        let mut last = LastRequests::default();
+        let mut taken = WorkBuffers::default();
         while self.member.stage() != Stage::Done {
             let is_full = self.process_iteration(now, &mut last, &mut taken);
             let worked = self.clock.instant();
@@ -465,7 +466,8 @@ impl RaftLoop {
                     ref records,
                 } => {
                     self.check_cluster(now, from, response);
-                    let (replica, stamp) = (&mut self.member.replica, self.peers.stamp_of(from));
+                    let replica = &mut self.member.replica;
+                    let stamp = self.peers.stamp_of(from);
                     replica.on_stamped_response(now, (from, id), stamp, response, records);
                 }
                 PeerEvent::Failed { from, id, failure } => {

@@ -31,7 +31,8 @@ fn readable_file(folder: &Path) -> Option<PathBuf> {
     let entries = fs::read_dir(folder).ok();
     let entries = entries.filter(|_| allows(folder, OTHERS_ENTER))?;
     entries.flatten().find_map(|entry| {
-        let (path, name) = (entry.path(), entry.file_name());
+        let path = entry.path();
+        let name = entry.file_name();
         if entry.file_type().ok()?.is_dir() {
             return readable_file(&path);
         }

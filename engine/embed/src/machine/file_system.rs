@@ -84,10 +84,12 @@ impl FileSystem {
         if !log.is_dir() || mount::is_same(&log, &config.log_dir) {
             return of_dir();
         }
-        let (of_log, of_dir) = (Self::of(&log, takes_any)?, of_dir()?);
-        Ok(match of_log.risk.is_none() && of_dir.risk.is_some() {
-            true => of_dir,
-            false => of_log,
+        let of_log = Self::of(&log, takes_any)?;
+        let of_dir = of_dir()?;
+        Ok(if of_log.risk.is_none() && of_dir.risk.is_some() {
+            of_dir
+        } else {
+            of_log
         })
     }
 
@@ -122,9 +124,10 @@ impl FileSystem {
             }
             DataDirError::Io { .. } => return Err(refusal),
         };
-        match needs_key(risk) && !takes_any {
-            true => Err(refusal),
-            false => Ok(Self::new(dir, kind, risk)),
+        if needs_key(risk) && !takes_any {
+            Err(refusal)
+        } else {
+            Ok(Self::new(dir, kind, risk))
         }
     }
 
@@ -173,6 +176,7 @@ fn nearest_existing_ancestor(dir: &Path) -> Option<PathBuf> {
 }
 
 fn unreadable(dir: &Path) -> impl FnOnce(io::Error) -> DataDirError {
-    let (dir, what) = (dir.to_owned(), "read the kind of file system");
+    let dir = dir.to_owned();
+    let what = "read the kind of file system";
     move |source| DataDirError::Io { dir, what, source }
 }

@@ -67,7 +67,8 @@ mod tests {
     #[test]
     fn low_memlock_limit_falls_back_to_threads_only_with_auto() {
         let lacks_memory = || {
-            let (limit, needed) = (4096, 8192);
+            let limit = 4096;
+            let needed = 8192;
             Err(RingError::LockedMemory { limit, needed })
         };
         let auto = decide(IoEngine::Auto, lacks_memory());

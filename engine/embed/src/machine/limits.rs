@@ -28,7 +28,8 @@ const KEY_BYTES: u64 = 64;
 pub(crate) fn watch_limits(config: &ServerConfig, keys_max: u64) {
     let groups = ControlGroups::of_process();
     let limit = groups.memory_limit();
-    let (buffers, index) = (buffer_bytes(config), keys_max.saturating_mul(KEY_BYTES));
+    let buffers = buffer_bytes(config);
+    let index = keys_max.saturating_mul(KEY_BYTES);
     if let Some(limit) = limit.filter(|limit| *limit < buffers.saturating_add(index)) {
         tracing::warn!(
             "the memory limit of this process is {} MiB, but its buffers can take {} MiB and its \
@@ -61,7 +62,9 @@ fn watch(groups: &ControlGroups) {
     let (stop, stopped) = sync_channel(1);
     let waker = stop.clone();
     thread_group::wake_at_end(move || _ = waker.try_send(()));
-    let (clock, mut memory_warnings, mut cpu_warnings) = (Clock::new(), WARNINGS, WARNINGS);
+    let clock = Clock::new();
+    let mut memory_warnings = WARNINGS;
+    let mut cpu_warnings = WARNINGS;
     let mut throttled = groups.throttled_periods();
     while !thread_group::is_stopping()
         && stopped.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout)

@@ -48,7 +48,8 @@ pub fn may_block_in_writes(dir: &Path) -> bool {
 
 /// Returns whether the overlay mount of `dir` ignores fsync, or `None` if its options are unknown.
 pub(super) fn is_volatile(dir: &Path) -> Option<bool> {
-    let (table, id) = (table(), mount_id(dir)?);
+    let table = table();
+    let id = mount_id(dir)?;
     Some(options(&table, &id)?.any(|option| VOLATILE.contains(&option)))
 }
 

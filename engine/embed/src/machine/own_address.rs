@@ -13,7 +13,8 @@ pub fn warn_of_own_address(config: &ServerConfig) {
     let Some(voter) = own.filter(|voter| voter.endpoint.is_known()) else {
         return;
     };
-    let (id, listed) = (config.node_id, voter.endpoint.clone());
+    let id = config.node_id;
+    let listed = voter.endpoint.clone();
     let bound = config.raft_listener().bind.clone();
     let look = move || {
         let is_here = |ip: IpAddr| UdpSocket::bind((ip, 0)).is_ok();

@@ -26,7 +26,8 @@ pub(crate) fn format_if_empty(
     config: &ServerConfig,
     backup: Option<&Path>,
 ) -> Result<(), ServerError> {
-    let (dir, takes_any) = (&config.log_dir, config.takes_any_file_system());
+    let dir = &config.log_dir;
+    let takes_any = config.takes_any_file_system();
     if Meta::read(dir).map_err(FormatError::from)?.is_some() {
         return Ok(());
     }
@@ -66,14 +67,13 @@ pub(crate) fn format_if_empty(
     let from = backup.map(|path| (BackupSource { path, progress }, GapRule::or_clock(None)));
     format_with_gap(config, request, &FirstVoters::Configured, from)?;
     if let Some(saved) = saved.filter(|saved| saved.is_in_log) {
-        match saved.is_withheld {
-            true => tracing::info!("{}", saved.restored()),
-            false => {
-                tracing::info!(
-                    users = ?saved.users,
-                    "restored the users and ACLs of the backup. Repeat any later removals"
-                )
-            }
+        if saved.is_withheld {
+            tracing::info!("{}", saved.restored())
+        } else {
+            tracing::info!(
+                users = ?saved.users,
+                "restored the users and ACLs of the backup. Repeat any later removals"
+            )
         }
     }
     Ok(())

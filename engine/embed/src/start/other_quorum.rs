@@ -70,9 +70,12 @@ fn cluster_ids(
     security: &ClientSecurity,
 ) -> impl Iterator<Item = (NodeId, String)> {
     let listed = listed_nodes(config);
-    let (own, (sender, responses)) = (&config.raft_listener().advertised, channel());
+    let own = &config.raft_listener().advertised;
+    let (sender, responses) = channel();
     for &(id, endpoint) in listed.iter().filter(|one| one.1 != own && one.1.is_known()) {
-        let (endpoint, security, sender) = (endpoint.clone(), security.clone(), sender.clone());
+        let endpoint = endpoint.clone();
+        let security = security.clone();
+        let sender = sender.clone();
         // No thread is joined: the look-up of a name has no time limit.
         let ask = move || _ = sender.send((id, cluster_at(&endpoint, &security)));
         let _ = thread::Builder::new().name("cluster".into()).spawn(ask);

@@ -95,9 +95,10 @@ impl Placement {
     }
 
     fn raft_ring(&self) -> RingConfig {
-        match self.layout.split {
-            true => self.ring(RING_ENTRIES),
-            false => self.disk_ring(RING_ENTRIES),
+        if self.layout.split {
+            self.ring(RING_ENTRIES)
+        } else {
+            self.disk_ring(RING_ENTRIES)
         }
     }
 
@@ -246,7 +247,8 @@ impl Placement {
                 mark: tag | 2,
                 flush: tag | 3,
             };
-            let (method, background) = (self.flush_method, background.clone());
+            let method = self.flush_method;
+            let background = background.clone();
             let driver = LogDriver::new(writer, ring, ops, method, background, metrics);
             return Ok(Log::Fused(Box::new(
                 driver.with_latency_histogram(syncs).with_flush_tuner(tuner),
@@ -257,7 +259,8 @@ impl Placement {
         let (prepared, preparation) = sync_channel(1);
         let (commands_out, commands_in) = sync_channel(1);
         let to_raft = Arc::clone(&reports);
-        let (background, wait) = (background.clone(), self.wait);
+        let background = background.clone();
+        let wait = self.wait;
         let placement = self.clone();
         spawn("log", move || {
             let config = placement.disk_ring(LogLoop::RING_ENTRIES);

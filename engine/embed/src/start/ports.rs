@@ -59,7 +59,8 @@ impl Ports {
             let _ = rustix::net::sockopt::set_socket_reuseaddr(&port.socket, true);
             rustix::net::listen(&port.socket, BACKLOG)
                 .map_err(|error| cannot_listen(&port.listener, error.into()))?;
-            let (name, advertised) = (&port.listener.name, &port.listener.advertised);
+            let name = &port.listener.name;
+            let advertised = &port.listener.advertised;
             tracing::info!(%advertised, "{kind} listener {name} on {}", port.address);
         }
         Ok(())
@@ -118,9 +119,10 @@ pub(super) fn listen_for_admin(
 pub(super) fn check_free(config: &ServerConfig) -> Result<(), ServerError> {
     let _controllers = Ports::bind(&config.controller_listeners)?;
     let _clients = Ports::bind(&config.client_listeners)?;
-    match config.sets_admin_listener() {
-        true => listen_for_admin(config, false).map(drop),
-        false => Ok(()),
+    if config.sets_admin_listener() {
+        listen_for_admin(config, false).map(drop)
+    } else {
+        Ok(())
     }
 }
 

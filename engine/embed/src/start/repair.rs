@@ -55,13 +55,15 @@ fn repair(
     }
     let dir = config.topic_dir();
     let mut others = OtherVoters::new(&dir, &endpoints, identity, security);
-    let (begun, mut has_waited) = (Instant::now(), false);
+    let begun = Instant::now();
+    let mut has_waited = false;
     loop {
         match mend_log(&FileDisk, &dir, damage, &mut others) {
             Ok(Mended::Done) => {
-                let how = match others.has_responded() {
-                    true => "with the copy of another voter",
-                    false => "from its own files",
+                let how = if others.has_responded() {
+                    "with the copy of another voter"
+                } else {
+                    "from its own files"
                 };
                 tracing::warn!(
                     %damage,
@@ -83,9 +85,10 @@ fn repair(
                  were copied while they ran, see \"Restore a file backup\" in docs/backup.md"
             );
         }
-        let limit = match others.has_responded() {
-            true => WAIT_MAX,
-            false => SILENCE_MAX,
+        let limit = if others.has_responded() {
+            WAIT_MAX
+        } else {
+            SILENCE_MAX
         };
         if begun.elapsed() >= limit {
             let asked: Vec<String> = endpoints.iter().map(Endpoint::to_string).collect();

@@ -183,7 +183,8 @@ fn check_backup(path: &Path) -> Result<String, Box<dyn Error>> {
     if let Some(state) = state_in_snapshot(path, info.id.offset)? {
         Spec::check(None, &state)?;
     }
-    let (mut hasher, mut buffer) = (DefaultHasher::new(), vec![0; 1 << 20]);
+    let mut hasher = DefaultHasher::new();
+    let mut buffer = vec![0; 1 << 20];
     loop {
         match file.read(&mut buffer)? {
             0 => return Ok(format!("{:016x}", hasher.finish())),
@@ -206,7 +207,8 @@ fn unusable(backup: &Path, cause: &dyn Error) -> ServerError {
 
 /// Removes the log and the identity of a directory without data. The operator's files stay.
 fn discard(config: &ServerConfig) -> io::Result<()> {
-    let (dir, log) = (&config.log_dir, config.topic_dir());
+    let dir = &config.log_dir;
+    let log = config.topic_dir();
     let names = log_file_names(config).map_err(io::Error::other)?;
     let mut lines = vec![UNFINISHED_MARKER.to_owned()];
     for name in &names {

@@ -288,7 +288,8 @@ impl Node {
             start_admin(admin_listener, pages)?;
         }
         let own = DirectoryId(self.meta.directory_id);
-        let (config, voters) = (&self.config, self.voter_ids());
+        let config = &self.config;
+        let voters = self.voter_ids();
         let cluster_id = self.meta.known_cluster_id();
         quorate_storage::refuse_stray_snapshots(&FileDisk, &config.topic_dir(), cluster_id)
             .map_err(RecoveryError::from)?;
@@ -344,7 +345,8 @@ impl Node {
             name: self.file_system.name.clone(),
             risk: self.file_system.risk,
         };
-        let (traffic, syncs) = (Arc::clone(&self.traffic), Arc::clone(&self.sync_latency));
+        let traffic = Arc::clone(&self.traffic);
+        let syncs = Arc::clone(&self.sync_latency);
         Pages::new(admin, traffic, syncs, file_system, log_queue)
     }
 
@@ -356,7 +358,8 @@ impl Node {
         let Some(info) = newest else {
             return Ok(None);
         };
-        let (dir, limits) = (self.config.topic_dir(), self.config.producers);
+        let dir = self.config.topic_dir();
+        let limits = self.config.producers;
         let producers = snapshot_producers(&FileDisk, &dir, &info, limits);
         let producers = producers.map_err(RecoveryError::from)?;
         Ok(Some(WholeSnapshot { info, producers }))
@@ -462,9 +465,10 @@ impl Node {
             let config = self.config.path.clone();
             return Err(FormatError::OnlyItself { config }.into());
         }
-        let configured = match voters.is_empty() {
-            true => self.voter_ids(),
-            false => Vec::new(),
+        let configured = if voters.is_empty() {
+            self.voter_ids()
+        } else {
+            Vec::new()
         };
         let introduction = self.own_identity(configured, opened.disk_id);
         let introduction = introduction.map_err(random_failed)?;
@@ -499,17 +503,16 @@ impl Node {
         let session = random_u64().map_err(random_failed)?;
         let link = self.state.as_ref().map(|end| Arc::clone(&end.link));
         let state = self.state.take().map(|end| {
-            let (spec, progress) = (end.link.spec, Arc::clone(&end.link.progress));
+            let spec = end.link.spec;
+            let progress = Arc::clone(&end.link.progress);
             let agent = Agent::new(&mut replica, spec, self.state_limits(), progress, session);
             State::new(agent, end, &self.config.log_dir)
         });
 
         let identity = Arc::new(self.identity());
         let directory = Directory::new(self.config.node_id, self.client_endpoint());
-        let (log_metrics, syncs) = (
-            Arc::clone(&self.metrics.log),
-            Arc::clone(&self.sync_latency),
-        );
+        let log_metrics = Arc::clone(&self.metrics.log);
+        let syncs = Arc::clone(&self.sync_latency);
         let writer = opened.log.writer;
         let log = placement.start_log(writer, clock, &mut ring, &background, log_metrics, syncs)?;
         let options = self.service_options();
@@ -517,10 +520,12 @@ impl Node {
             ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
         client_service.follow_access(now, &mut replica);
         let client_stop = Arc::new(AtomicBool::new(false));
-        let (files, wanted) = (process.open_files_max(), self.config.connections_max);
-        let shares = match self.config.sets_connections_max() {
-            true => ConnectionShares::within(files, wanted),
-            false => ConnectionShares::at_least(files, wanted),
+        let files = process.open_files_max();
+        let wanted = self.config.connections_max;
+        let shares = if self.config.sets_connections_max() {
+            ConnectionShares::within(files, wanted)
+        } else {
+            ConnectionShares::at_least(files, wanted)
         };
         let limits = self.limits(shares.clients, CLIENT_BUFFER_BYTES, 1);
         let lanes = self.start_client_loops(&placement, clock, &ring, &client_stop, &limits)?;
@@ -611,9 +616,10 @@ impl Node {
             ListenerKind::Client => &self.client_listeners,
             ListenerKind::Controller => &self.controller_listeners,
         };
-        let gates = match self.config.security.is_secured() || clients > 1 {
-            true => ports.gates(&self.guard.gates(kind)),
-            false => Vec::new(),
+        let gates = if self.config.security.is_secured() || clients > 1 {
+            ports.gates(&self.guard.gates(kind))
+        } else {
+            Vec::new()
         };
         ConnectionSet::listen(kind, tag, ports.sockets(), gates, limits)
     }
@@ -633,7 +639,8 @@ impl Node {
             let (responses_out, responses_in) = sync_channel::<Arc<Mailbox<LaneOut>>>(1);
             let connections = self.connections(ListenerKind::Client, 0, limits.clone());
             let unread = Arc::clone(&limits.answers);
-            let (stop, wait) = (Arc::clone(stop), placement.wait);
+            let stop = Arc::clone(stop);
+            let wait = placement.wait;
             let to_raft = Arc::clone(&requests);
             let metrics = Arc::clone(&self.metrics.clients[index]);
             let placement = placement.clone();

@@ -43,7 +43,9 @@ fn assert_flood_is_slowed(delays_ms: [u64; 3], leader: i32) {
             .then_some(())
     });
     let calls = Vec::from_iter((0..6000).map(|_| nodes[0].propose("+1")));
-    let (mut applied, mut refused, mut backlog_max) = (0, 0, 0);
+    let mut applied = 0;
+    let mut refused = 0;
+    let mut backlog_max = 0;
     for call in calls {
         match call.wait() {
             Ok(done) => {
@@ -183,7 +185,8 @@ fn a_stop_lets_the_calls_in_flight_finish() {
         // A follower stops first. Then the leader stops, with only one follower left.
         let node = nodes.remove(id);
         let calls = Vec::from_iter((0..40).map(|_| node.propose("+1")));
-        let (read, asked) = (node.read(|state| state.count), node.ask_leader(""));
+        let read = node.read(|state| state.count);
+        let asked = node.ask_leader("");
         let stop = node.stop();
         assert!(matches!(node.propose("+1").wait(), Err(Error::Stopped(_))));
         for call in calls {
@@ -202,7 +205,8 @@ fn shutdown_abandons_calls_behind_a_blocked_state_machine() {
     add(&node);
     let (release, gate) = mpsc::channel::<()>();
     drop(node.read_stale(move |_| gate.recv()));
-    let (call, stop) = (node.propose("+1"), node.stop());
+    let call = node.propose("+1");
+    let stop = node.stop();
     let cause = call.wait().unwrap_err().to_string();
     assert!(cause.contains("the program has stopped it"), "{cause}");
     drop(release);

@@ -36,7 +36,8 @@ impl StateMachine for Keys {
 }
 
 fn put(node: &Node<Keys>, key: &str, value: Option<&[u8]>) -> u64 {
-    let (key, value) = (Some(key.as_bytes().into()), value.map(Into::into));
+    let key = Some(key.as_bytes().into());
+    let value = value.map(Into::into);
     let record = Record {
         key,
         value,

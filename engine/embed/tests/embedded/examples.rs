@@ -8,7 +8,8 @@ use quorate_testbed::wait_for;
 fn the_counter_survives_kills_of_each_node_and_of_all() {
     let quorum = Quorum::of(3);
     let start = |id| Example::start("replicated_counter", &quorum, id);
-    let (mut nodes, mut count) = ([0, 1, 2].map(start), 0);
+    let mut nodes = [0, 1, 2].map(start);
+    let mut count = 0;
     for killed in [0..0, 0..1, 1..2, 2..3, 0..3] {
         nodes[killed.clone()].iter_mut().for_each(Example::kill);
         killed.for_each(|id| nodes[id] = start(id));
@@ -65,7 +66,8 @@ fn stored_counters_survive_kills_without_restoring_what_their_files_contain() {
     assert_eq!((commands, restores), (0, 0));
 
     for killed in [0..1, 1..2, 2..3, 0..3] {
-        let (first, [before]) = (killed.start, nodes[0].numbers("get b"));
+        let first = killed.start;
+        let [before] = nodes[0].numbers("get b");
         nodes[first].send_line("add b 20000");
         wait_for("some of them", || {
             (nodes[(first + 1) % 3].numbers("get b") > [before]).then_some(())

@@ -39,7 +39,8 @@ fn test_quorum_commits_without_the_bootstrap_delay_and_keeps_its_logs() {
 fn dropping_a_test_quorum_stops_cloned_node_handles() {
     let _machine = prepare_test_quorum();
     let quorum = TestQuorum::start(3, || counter(None)).unwrap();
-    let (node, address) = (quorum.node(2).clone(), quorum.node(2).address());
+    let node = quorum.node(2).clone();
+    let address = quorum.node(2).address();
     drop(quorum);
     assert!(matches!(node.propose("+1").wait(), Err(Error::Stopped(_))));
     assert!(TcpStream::connect(address).is_err());

@@ -62,7 +62,8 @@ fn result_of_a_cancelled_read_is_dropped_on_the_apply_thread() {
     let quorum = Quorum::of(1);
     let node = quorum.start(0, None);
     assert_eq!(count(&node), 0);
-    let ((release, gate), (sender, dropped_on)) = (channel::<()>(), channel());
+    let (release, gate) = channel::<()>();
+    let (sender, dropped_on) = channel();
     drop(node.read(move |_| (gate.recv(), ReportsDrop(sender))));
     drop(release);
     assert_eq!(dropped_on.recv().unwrap().as_deref(), Some("apply"));

@@ -14,7 +14,8 @@ fn has_name(quorum: &Quorum, id: u16) -> bool {
 
 #[test]
 fn empty_voters_that_list_an_address_of_another_quorum_bootstrap_their_own() {
-    let (production, staging) = (Quorum::of(3), Quorum::of(3));
+    let production = Quorum::of(3);
+    let staging = Quorum::of(3);
     let nodes = [0, 1, 2].map(|id| start(production.config(id), "production"));
     assert_eq!(nodes.each_ref().map(add), [1, 2, 3]);
     production.wait_for_bootstrap(0..3);

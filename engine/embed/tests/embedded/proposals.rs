@@ -69,7 +69,8 @@ fn blocking_wait_inside_a_read_callback_is_an_error() {
 fn node_returns_busy_until_its_pending_proposals_finish() {
     let quorum = Quorum::of(2);
     let first = quorum.start(0, None);
-    let (large, timeout) = (vec![0; 7 << 20], Duration::from_secs(2));
+    let large = vec![0; 7 << 20];
+    let timeout = Duration::from_secs(2);
     let propose = |_| {
         first.propose(Proposal {
             timeout,

@@ -96,7 +96,8 @@ fn copy_of_a_diverged_state_does_not_outvote_the_correct_state() {
     assert_survives_majority(&quorum, &nodes, 1);
     assert_eq!(count(&nodes[1]) + 1, count(&nodes[0]));
     fill(&nodes[1]);
-    let (new, kept) = (Quorum::of(1), quorum.dir(1).join("state-disputed.backup"));
+    let new = Quorum::of(1);
+    let kept = quorum.dir(1).join("state-disputed.backup");
     wait_for("the disputed snapshot", || kept.exists().then_some(()));
     assert!(count(&Node::start(new.config(0).restore_if_empty(kept), counter(None)).unwrap()) > 2);
 }

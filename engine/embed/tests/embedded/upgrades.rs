@@ -64,10 +64,12 @@ fn old_quorum() -> Quorum {
 #[test]
 fn upgraded_leader_stops_no_old_node_and_all_can_downgrade() {
     let quorum = old_quorum();
-    let (canary, old) = (start::<2>(&quorum, 0), start::<1>(&quorum, 1));
+    let canary = start::<2>(&quorum, 0);
+    let old = start::<1>(&quorum, 1);
     when_available(|| canary.transfer_leadership(0)).unwrap();
     fill(&canary);
-    let (total, away) = (sum(&canary), start::<1>(&quorum, 2));
+    let total = sum(&canary);
+    let away = start::<1>(&quorum, 2);
     assert_eq!(sum(&away), total);
     let Err(Error::NotCommitted(cause)) = canary.raise_version(2).wait() else {
         panic!("two voters run version 1");
@@ -93,7 +95,8 @@ fn version_raise_enables_new_commands_and_locks_out_old_binaries() {
     let quorum = old_quorum();
     let mut nodes = vec![start::<2>(&quorum, 0), start(&quorum, 1)];
     let double = |node: &Node<Sum<2>>| node.propose_with_version(2, with_long_timeout("double"));
-    let (early, plain) = (double(&nodes[0]), nodes[0].propose(with_long_timeout("+1")));
+    let early = double(&nodes[0]);
+    let plain = nodes[0].propose(with_long_timeout("+1"));
     assert!(matches!(
         early.wait(),
         Err(Error::NeedsVersion {

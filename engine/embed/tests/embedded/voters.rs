@@ -47,7 +47,8 @@ fn wiped_voter_forms_no_majority_with_a_lagging_voter() {
     assert_eq!(add(&nodes[0]), 4);
     drop(nodes);
     std::fs::remove_dir_all(quorum.dir(1)).unwrap();
-    let (emptied, behind) = (quorum.start(1, None), quorum.start(2, None));
+    let emptied = quorum.start(1, None);
+    let behind = quorum.start(2, None);
     let brief = Proposal {
         timeout: Duration::from_secs(5),
         .."+1".into()
@@ -61,7 +62,8 @@ fn wiped_voter_forms_no_majority_with_a_lagging_voter() {
 #[test]
 fn lowest_version_rises_when_the_last_voter_upgrades() {
     let quorum = Quorum::of(3).detection(FailureDetection::Default);
-    let (old, mut new) = (quorum.start_all(), Vec::new());
+    let old = quorum.start_all();
+    let mut new = Vec::new();
     old.iter().for_each(|node| assert_eq!(count(node), 0));
     for (id, node) in (0..).zip(old) {
         assert_eq!(add(&node), u64::from(id) + 1);
@@ -205,7 +207,8 @@ fn rolling_restore_bootstraps_one_quorum_and_repeating_it_bootstraps_none() {
 #[test]
 fn wiped_voter_in_join_mode_elects_no_leader() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
-    let (first, second) = (quorum.start(0, None), quorum.start(1, None));
+    let first = quorum.start(0, None);
+    let second = quorum.start(1, None);
     assert_eq!((add(&first), count(&second)), (1, 1));
     quorum.wait_for_bootstrap([0, 1]);
     drop(second);
@@ -235,7 +238,8 @@ fn wiped_voter_in_join_mode_elects_no_leader() {
 #[tokio::test]
 async fn initial_voter_that_never_started_can_be_replaced() {
     let quorum = Quorum::of(3).with_bootstrap_wait();
-    let (first, second) = (quorum.start(0, None), quorum.start(1, None));
+    let first = quorum.start(0, None);
+    let second = quorum.start(1, None);
     let later = Node::start(quorum.joining(3), counter(None)).unwrap();
     assert_eq!(add(&later), 1);
     let mut client = second.client().await.unwrap();
@@ -249,7 +253,8 @@ async fn initial_voter_that_never_started_can_be_replaced() {
 
 #[test]
 fn voters_that_all_get_new_addresses_find_each_other() {
-    let (quorum, moved) = (Quorum::of(3), Quorum::of(3));
+    let quorum = Quorum::of(3);
+    let moved = Quorum::of(3);
     let start = |id: u16, at: &Quorum| {
         let config = Config::new(quorum.dir(id), id.into(), &at.voters());
         Node::start(config.format_if_empty().found_with_all(), counter(None)).unwrap()

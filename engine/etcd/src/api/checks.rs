@@ -84,7 +84,8 @@ struct Writes<'a> {
 /// Collects the writes of both branches of a Txn. Only one branch runs, so the two may write the
 /// same key.
 fn writes_of_txn(txn: &TxnRequest) -> Result<Writes<'_>> {
-    let (mut writes, other) = (writes_of(&txn.success)?, writes_of(&txn.failure)?);
+    let mut writes = writes_of(&txn.success)?;
+    let other = writes_of(&txn.failure)?;
     writes.puts.extend(other.puts);
     writes.deletes.extend(other.deletes);
     Ok(writes)

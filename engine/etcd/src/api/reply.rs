@@ -149,7 +149,8 @@ impl Reply {
     /// Creates a reply that encodes the content of a `bytes` field: raw in protobuf, or as a base64
     /// string in JSON.
     pub fn of_bytes(format: Format, bytes: Bytes) -> Self {
-        let (mut reply, length) = (Self::raw(format, Vec::new()), bytes.len());
+        let mut reply = Self::raw(format, Vec::new());
+        let length = bytes.len();
         match format {
             Format::Grpc => reply.add_pieces([Piece::Raw(bytes)], length),
             Format::Json => {
@@ -179,7 +180,8 @@ impl Reply {
             Format::Json => usize::from(index > 0) + show.reply(format, item).bytes(),
         });
         let bytes = sizes.sum();
-        let (mut items, mut begun) = (items.into_iter().enumerate(), None::<Self>);
+        let mut items = items.into_iter().enumerate();
+        let mut begun = None::<Self>;
         let mut write = move |out: &mut Vec<u8>, goal: usize| {
             if let Some(reply) = &mut begun {
                 reply.write(out, goal);
@@ -248,9 +250,10 @@ impl Reply {
             Format::Grpc => {
                 let mut head = [0; 5];
                 head[1..].copy_from_slice(&length.to_be_bytes());
-                match self.pieces.is_empty() {
-                    true => drop(self.tail.splice(..0, head)),
-                    false => self.put_first(head.to_vec()),
+                if self.pieces.is_empty() {
+                    drop(self.tail.splice(..0, head))
+                } else {
+                    self.put_first(head.to_vec())
                 }
             }
         }

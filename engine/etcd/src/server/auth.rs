@@ -67,9 +67,10 @@ pub async fn add_user(call: &Call, request: UserAddRequest) -> Result<ChargedRes
 
 pub async fn set_password(call: &Call, request: PasswordRequest) -> Result<ChargedResponse> {
     // As in etcd, an empty password locks the user out: no login matches an empty hash.
-    let hash = match request.password.is_empty() && request.hashed_password.is_empty() {
-        true => Bytes::new(),
-        false => hash(call, request.password, &request.hashed_password).await?,
+    let hash = if request.password.is_empty() && request.hashed_password.is_empty() {
+        Bytes::new()
+    } else {
+        hash(call, request.password, &request.hashed_password).await?
     };
     let user = User {
         hash,

@@ -95,7 +95,8 @@ impl Fields<'_> {
     }
 
     fn text(&mut self) -> Option<Range<usize>> {
-        let (start, length) = (self.at, self.decode_hpack_integer(7)?);
+        let start = self.at;
+        let length = self.decode_hpack_integer(7)?;
         self.at += length;
         (self.at <= self.bytes.len()).then_some(start..self.at)
     }

@@ -35,7 +35,8 @@ pub enum Retention {
 
 /// Spawns the member's background tasks. Dropping the returned set aborts them.
 pub fn start(member: &Arc<Member>, retention: Option<Retention>) -> JoinSet<()> {
-    let (mut all, leading) = (JoinSet::new(), Arc::clone(member));
+    let mut all = JoinSet::new();
+    let leading = Arc::clone(member);
     all.spawn(async move { voters::reconcile(&leading).await });
     all.spawn(maintain_auth(Arc::clone(member)));
     all.spawn(follow_leader(Arc::clone(member)));
@@ -74,7 +75,9 @@ async fn maintain_auth(member: Arc<Member>) {
 }
 
 async fn follow_leader(member: Arc<Member>) {
-    let (mut leaderless, mut current_at, mut epoch) = (Duration::ZERO, Instant::now(), 0);
+    let mut leaderless = Duration::ZERO;
+    let mut current_at = Instant::now();
+    let mut epoch = 0;
     let mut had_majority = false;
     let mut published = None;
     loop {
@@ -147,8 +150,10 @@ async fn expire(member: Arc<Member>) {
 }
 
 fn tick(member: &Member) -> Option<(u32, Command)> {
-    let (voters, state) = (member.node.status().voters, &mut *member.machine.lock());
-    let (deadlines, store) = (state.deadlines.as_mut()?, &state.store);
+    let voters = member.node.status().voters;
+    let state = &mut *member.machine.lock();
+    let deadlines = state.deadlines.as_mut()?;
+    let store = &state.store;
     deadlines.tick();
     let mut others = store
         .cluster

@@ -54,7 +54,8 @@ pub async fn snapshot(call: &Call, _: Empty, sink: &Sink) -> Result<()> {
     let charge = call.account.take_list(bytes).await;
     let (responses, mut written) = mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {
-        let (_charge, plan) = (charge, Plan::of(&store, version)?);
+        let _charge = charge;
+        let plan = Plan::of(&store, version)?;
         let blobs = BackupChunkWriter {
             responses,
             remaining_bytes: plan.bytes,

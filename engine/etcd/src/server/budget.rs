@@ -257,10 +257,8 @@ impl Account {
         if bytes <= UNACCOUNTED_BYTES_MAX {
             return Ok(Reservation::default());
         }
-        let (shares, needed) = (
-            self.shares(Pool::Lists),
-            2 * Self::capped_charge(Pool::Lists, bytes),
-        );
+        let shares = self.shares(Pool::Lists);
+        let needed = 2 * Self::capped_charge(Pool::Lists, bytes);
         match shares
             .into_iter()
             .find(|one| one.free.available_permits() < needed)
@@ -305,7 +303,8 @@ impl Account {
             self.evicted.notify_one();
             return Err(Error::TIMEOUT);
         };
-        let (mut waiting, grants) = (pin!(shared.wait_for(bytes)), &shared.grants);
+        let mut waiting = pin!(shared.wait_for(bytes));
+        let grants = &shared.grants;
         loop {
             let before = grants.load(Ordering::Relaxed);
             if let Ok(shared) = timeout(POOL_STALL_TIMEOUT, &mut waiting).await {

@@ -51,7 +51,8 @@ impl CallMetrics {
 
 impl Drop for CallMetrics {
     fn drop(&mut self) {
-        let (counts, us) = (self.counts, self.began.elapsed().as_micros() as u64);
+        let counts = self.counts;
+        let us = self.began.elapsed().as_micros() as u64;
         let bucket = BOUNDS_US.partition_point(|bound| *bound < us);
         counts.by_code[usize::from(self.code)].fetch_add(1, Ordering::Relaxed);
         counts.latency_buckets[bucket].fetch_add(1, Ordering::Relaxed);
@@ -75,11 +76,13 @@ pub fn metrics() -> String {
         let _ = writeln!(started, "grpc_server_started_total{{{labels}}} {calls}");
         let codes = CODE_NAMES.iter().zip(&counts.by_code);
         for (code, count) in codes.take(if calls > 0 { CODE_NAMES.len() } else { 1 }) {
-            let (name, count) = ("grpc_server_handled_total", get(count));
+            let name = "grpc_server_handled_total";
+            let count = get(count);
             let _ = writeln!(handled, r#"{name}{{grpc_code="{code}",{labels}}} {count}"#);
         }
         if calls > 0 {
-            let (name, mut below) = ("grpc_server_handling_seconds", 0);
+            let name = "grpc_server_handling_seconds";
+            let mut below = 0;
             let bounds = BOUNDS_US.iter().map(|us| seconds(*us).to_string());
             for (bound, count) in bounds
                 .chain(["+Inf".to_owned()])

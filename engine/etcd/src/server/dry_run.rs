@@ -26,7 +26,8 @@ pub async fn check_response_size(call: &Call, op: Op<'_>) -> Result<()> {
         }
         keys.clone()
     };
-    let (op, format): (RequestOp, _) = (op.into(), call.format);
+    let op: RequestOp = op.into();
+    let format = call.format;
     let run = move || {
         let op = op.op().expect("it was made of one");
         // All other errors are detected when the command is applied, against the state at that

@@ -125,10 +125,8 @@ impl Acceptor {
     ) -> Option<TlsConnection> {
         let mut changes = self.current.subscribe();
         let listener = Arc::clone(&changes.borrow_and_update());
-        let (config, trust) = (
-            Arc::clone(&listener.config),
-            VerifiedTrust::of_listener(&listener),
-        );
+        let config = Arc::clone(&listener.config);
+        let trust = VerifiedTrust::of_listener(&listener);
         let cause = match timeout(DEADLINE, TlsAcceptor::from(config).accept(stream)).await {
             Ok(Ok(stream)) => {
                 let chain = stream
@@ -180,7 +178,8 @@ impl Acceptor {
         *total += 1;
         logged.retain(|(_, time)| time.elapsed() < LOG_PERIOD);
         if logged.len() < CAUSES_MAX && logged.iter().all(|(known, _)| *known != cause) {
-            let (error, total) = (cause.as_str(), *total);
+            let error = cause.as_str();
+            let total = *total;
             tracing::warn!(%client, error, total, "rejected connection on client endpoint");
             logged.push((cause, Instant::now()));
         }

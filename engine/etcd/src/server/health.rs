@@ -41,7 +41,8 @@ pub async fn list(call: &Call, _: Empty) -> Result<ChargedResponse> {
 /// Streams the health status and every change to it. Unlike other streams, this one stays open
 /// during disk faults and leader loss.
 pub async fn watch(call: &Call, request: HealthRequest, sink: &Sink) -> Result<()> {
-    let (mut condition, mut sent) = (call.member.condition.subscribe(), None);
+    let mut condition = call.member.condition.subscribe();
+    let mut sent = None;
     loop {
         let now = *condition.borrow_and_update();
         let status = status(&request, now);

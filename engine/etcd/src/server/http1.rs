@@ -23,8 +23,10 @@ pub async fn serve(
     ending: impl Future<Output = ()>,
 ) {
     let service = service_fn(|request: Request<Incoming>| {
-        let ((head, response), (messages, body)) = (oneshot::channel(), mpsc::unbounded_channel());
-        let (head, connection) = (Some(head), Arc::clone(connection));
+        let (head, response) = oneshot::channel();
+        let (messages, body) = mpsc::unbounded_channel();
+        let head = Some(head);
+        let connection = Arc::clone(connection);
         let outlet = Outlet::Http1 { head, messages };
         tokio::spawn(async move {
             routes::serve(&connection, request.map(RequestBody::Http1), outlet).await

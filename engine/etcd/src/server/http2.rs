@@ -49,7 +49,8 @@ pub async fn serve(connection: &Connection, socket: Socket, ending: impl Future<
         return;
     };
     let pings = http.ping_pong().expect("it is taken once");
-    let (mut calls, mut is_ending) = (FuturesUnordered::new(), false);
+    let mut calls = FuturesUnordered::new();
+    let mut is_ending = false;
     let rounds = poll_fn(|cx| {
         if !is_ending && ending.as_mut().poll(cx).is_ready() {
             is_ending = true;

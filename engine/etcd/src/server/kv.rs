@@ -58,9 +58,10 @@ pub async fn compact(call: &Call, request: Revision) -> Result<ChargedResponse> 
 pub async fn txn(call: &Call, request: TxnRequest) -> Result<ChargedResponse> {
     let writes = reads_of(&request).is_none();
     let outcome = run_txn(call, request).await?;
-    match writes {
-        true => answer_write(call, outcome).await,
-        false => answer(call, outcome, None).await,
+    if writes {
+        answer_write(call, outcome).await
+    } else {
+        answer(call, outcome, None).await
     }
 }
 
@@ -120,7 +121,8 @@ pub async fn range_stream(call: &Call, mut request: RangeRequest, sink: &Sink) -
         request.max_create_revision,
     ];
     unsupported("revision filters").unless(filters == [0; 4])?;
-    let (mut left, mut whole) = (limit_of(&request), None);
+    let mut left = limit_of(&request);
+    let mut whole = None;
     loop {
         let keys = if is_sorted(&request) {
             left
@@ -255,7 +257,8 @@ async fn answer(
     outcome: Outcome,
     steps: Option<WorkBudget>,
 ) -> Result<ChargedResponse> {
-    let (format, header) = (call.format, call.member.header(outcome.revision));
+    let format = call.format;
+    let header = call.member.header(outcome.revision);
     let (reply, charge) = complete(call, outcome, steps, move |outcome| {
         reply(format, header, outcome.effect)
     })

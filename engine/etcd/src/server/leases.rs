@@ -49,7 +49,8 @@ fn check_leases(
 /// in one batch.
 pub async fn keep_alive(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
     while let Some(first) = source.next().await? {
-        let (mut next, mut leases) = (Some(first), Vec::new());
+        let mut next = Some(first);
+        let mut leases = Vec::new();
         while let Some(request) = next {
             leases.push(call.format.decode::<LeaseId>(request)?.id);
             next = match leases.len() {
@@ -98,7 +99,8 @@ pub async fn time_to_live(call: &Call, LeaseId { id, keys }: LeaseId) -> Result<
     let view = store.keys;
     let with_keys = move || {
         let entries: Vec<_> = view.of_lease(id).cloned().collect();
-        let (head, bytes) = (Reply::of(format, &response), size_of_val(&entries[..]));
+        let head = Reply::of(format, &response);
+        let bytes = size_of_val(&entries[..]);
         (
             head.with_items(Field::Many(5, "keys"), entries, AsKey),
             bytes,

@@ -75,7 +75,8 @@ impl Server {
                 Arc::clone(&self.connections).try_acquire_owned(),
             ) {
                 (Ok((stream, client)), Ok(place)) => {
-                    let (server, schemes) = (Arc::clone(&self), port.schemes.clone());
+                    let server = Arc::clone(&self);
+                    let schemes = port.schemes.clone();
                     tokio::spawn(async move {
                         server.negotiate(stream, client, schemes).await;
                         drop(place);
@@ -125,7 +126,8 @@ impl Server {
         apis: Apis,
         certificate_name: Option<Arc<str>>,
     ) {
-        let (member, account) = (Arc::clone(&self.member), self.budget.open(client));
+        let member = Arc::clone(&self.member);
+        let account = self.budget.open(client);
         let connection = Arc::new(Connection::new(member, account, apis, certificate_name));
         let ending = || async {
             let mut condition = self.member.condition.subscribe();

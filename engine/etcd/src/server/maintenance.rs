@@ -29,7 +29,8 @@ pub fn alarms(member: &Member) -> Vec<Alarm> {
 }
 
 pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse> {
-    let (member, action) = (&call.member, request.action);
+    let member = &call.member;
+    let action = request.action;
     let named = Alarm {
         member_id: request.member_id,
         alarm: request.alarm,
@@ -62,8 +63,10 @@ pub async fn alarm(call: &Call, request: AlarmRequest) -> Result<ChargedResponse
 }
 
 pub async fn status(call: &Call, _: Empty) -> Result<ChargedResponse> {
-    let (member, status) = (&call.member, call.member.node.status());
-    let (header, alarms) = (member.current_header(), alarms(member));
+    let member = &call.member;
+    let status = call.member.node.status();
+    let header = member.current_header();
+    let alarms = alarms(member);
     let alarms = alarms.iter().map(|one| match one.alarm {
         alarm::CORRUPT => format!("memberID:{} alarm:CORRUPT", one.member_id),
         _ => format!("memberID:{} alarm:NOSPACE", one.member_id),
@@ -121,10 +124,12 @@ pub async fn hash(call: &Call, Revision { revision }: Revision) -> Result<Charge
     let store = call.member.state().await?.store.clone();
     store.auth.check_root(&call.caller)?;
     let keys = store.keys;
-    let (header, hash_revision) = (call.member.header(keys.revision), keys.readable(revision)?);
+    let header = call.member.header(keys.revision);
+    let hash_revision = keys.readable(revision)?;
     let (response, _) = call
         .scan(0, move || {
-            let (mut hasher, mut bytes) = (siphasher::sip::SipHasher13::new(), Vec::new());
+            let mut hasher = siphasher::sip::SipHasher13::new();
+            let mut bytes = Vec::new();
             keys.scan(
                 Interval(&[0], &[0]),
                 hash_revision,
@@ -164,7 +169,8 @@ pub async fn upgrade(call: &Call, request: Upgrade) -> Result<ChargedResponse> {
 }
 
 pub async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<ChargedResponse> {
-    let (node, status) = (&call.member.node, call.member.node.status());
+    let node = &call.member.node;
+    let status = call.member.node.status();
     Error::NOT_LEADER.unless(status.leads)?;
     let target = status
         .voters

@@ -258,7 +258,8 @@ impl Member {
     /// Waits until the local state includes all committed writes, which makes the next read
     /// linearizable.
     pub async fn catch_up(&self) -> Result<()> {
-        let (read, stuck) = (self.node.read(|_| ()), self.condition().blocking_disk_fault);
+        let read = self.node.read(|_| ());
+        let stuck = self.condition().blocking_disk_fault;
         match stuck {
             None => with_timeout(read).await,
             Some(fault) => {
@@ -302,7 +303,8 @@ impl Member {
         only_in_epoch: Option<u32>,
         (version, bytes): (u16, Vec<u8>),
     ) -> Result<Outcome> {
-        let (start, stuck) = (Instant::now(), self.condition().blocking_disk_fault);
+        let start = Instant::now();
+        let stuck = self.condition().blocking_disk_fault;
         // Fail early: the leader would commit the command, but this member would never learn the
         // result.
         stuck.map(unavailable).map_or(Ok(()), Err)?;

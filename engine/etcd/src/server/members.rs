@@ -296,7 +296,8 @@ async fn check_remaining_majority(call: &Call, all: &[MemberInfo], leaving: u64)
     let peers = with_timeout(call.member.node.peers()).await?;
     let roster = call.member.machine.lock().store.roster.clone();
     let staying = peers.iter().filter(|peer| {
-        let (id, wish) = (member_id(peer.id), roster.wish_of(member_id(peer.id)));
+        let id = member_id(peer.id);
+        let wish = roster.wish_of(member_id(peer.id));
         let is_joining = wish == wish::VOTE && peer.is_reachable;
         id != leaving && wish != wish::LEAVE && (peer.is_voter || is_joining)
     });

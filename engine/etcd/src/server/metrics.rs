@@ -99,7 +99,8 @@ async fn ask_engine(member: &Member) -> Option<String> {
 }
 
 fn write_member(text: &mut Text, member: &Member) {
-    let (status, id) = (member.node.status(), format!("{:x}", member.info.id));
+    let status = member.node.status();
+    let id = format!("{:x}", member.info.id);
     let minor = VERSION.rsplit_once('.').map(|(minor, _)| minor);
     text.fact("etcd_server_version", "server_version", Some(VERSION));
     text.fact("etcd_cluster_version", "cluster_version", minor);
@@ -134,7 +135,8 @@ fn write_member(text: &mut Text, member: &Member) {
     ] {
         text.one("gauge", name, value);
     }
-    let (name, found) = ("quorate_file_system_risk", member.node.file_system());
+    let name = "quorate_file_system_risk";
+    let found = member.node.file_system();
     text.family("gauge", name);
     text.line(format_args!(
         "{name}{{file_system=\"{}\",risk=\"{}\"}} {}",
@@ -146,7 +148,8 @@ fn write_member(text: &mut Text, member: &Member) {
 
 fn write_state(text: &mut Text, member: &Member) {
     let state = member.machine.lock();
-    let (store, keys) = (&state.store, &state.store.keys);
+    let store = &state.store;
+    let keys = &state.store.keys;
     let [streams, watches, slow] = state.watches.counts().map(|count| count as i64);
     for (name, value) in [
         ("etcd_server_quota_backend_bytes", member.limits.quota),

@@ -49,7 +49,9 @@ pub async fn maintain(member: &Member, has_served: bool) -> ExitReason {
     if let Tokens::Simple(ttl) = member.tokens {
         member.machine.lock().sessions.begin(ttl);
     }
-    let (mut listed_since, mut contested_since, mut round) = (None, None, 0_u64);
+    let mut listed_since = None;
+    let mut contested_since = None;
+    let mut round = 0_u64;
     loop {
         let (membership, is_voter) = (member.membership(), member.node.status().is_voter);
         let phase = membership.phase(member.info.id);

@@ -62,7 +62,9 @@ pub async fn run_worker(member: &Member) {
 
 async fn take_waiting(member: &Member) -> Vec<Renewal> {
     let mut queue = member.renewals.1.lock().await;
-    let (mut next, mut waiting, mut leases) = (queue.recv().await, Vec::new(), 0);
+    let mut next = queue.recv().await;
+    let mut waiting = Vec::new();
+    let mut leases = 0;
     while let Some(renewal) = next {
         leases += renewal.leases.len();
         waiting.push(renewal);
@@ -106,7 +108,8 @@ async fn renew_all(member: &Member, renewals: Vec<i64>) -> Result<(Option<Header
 pub async fn ask<R: Message>(member: &Member, question: &Question) -> Result<(Option<Header>, R)> {
     let start = Instant::now();
     while start.elapsed() < TIMEOUT {
-        let (sent, header) = (Instant::now(), member.current_header());
+        let sent = Instant::now();
+        let header = member.current_header();
         let response = with_timeout(member.node.ask_leader(question.encode_to_vec())).await?;
         if sent.elapsed() < RESPONSE_AGE_MAX {
             return Ok((header, R::decode(&*response)?));

@@ -68,14 +68,16 @@ async fn measure_once(member: &Member) {
         tokio::task::spawn_blocking(move || urls.iter().find_map(|url| time_of_connect(url)))
     });
     let times = join_all(connects).await;
-    let heard = match others.is_empty() {
-        true => None,
-        false => fetching_member_ids(member).await,
+    let heard = if others.is_empty() {
+        None
+    } else {
+        fetching_member_ids(member).await
     };
     let mut links = LINKS.lock();
     links.retain(|id, _| others.iter().any(|one| one.id == *id));
     for (other, time) in others.iter().zip(times) {
-        let (link, time) = (links.entry(other.id).or_default(), time.ok().flatten());
+        let link = links.entry(other.id).or_default();
+        let time = time.ok().flatten();
         let is_silent = heard.as_ref().is_some_and(|ids| !ids.contains(&other.id));
         link.is_active = time.is_some() && !is_silent;
         link.failures += u64::from(!link.is_active);
@@ -125,7 +127,9 @@ pub fn metrics(own_id: u64) -> String {
     for (id, link) in &*LINKS.lock() {
         let is_active = u8::from(link.is_active);
         active += &format!("{ACTIVE}{{Local=\"{own_id:x}\",Remote=\"{id:x}\"}} {is_active}\n");
-        let (to, count, sum) = (format!("To=\"{id:x}\""), link.count, link.sum.as_secs_f64());
+        let to = format!("To=\"{id:x}\"");
+        let count = link.count;
+        let sum = link.sum.as_secs_f64();
         for (bound, within) in bounds().zip(link.buckets) {
             let bound = bound.as_micros() as f64 / 1e6;
             times += &format!("{TIME}_bucket{{{to},le=\"{bound}\"}} {within}\n");

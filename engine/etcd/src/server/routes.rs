@@ -86,7 +86,9 @@ struct RpcRequest {
 }
 
 fn classify(connection: &Connection, request: &Request<RequestBody>) -> RequestKind {
-    let (path, headers, apis) = (request.uri().path(), request.headers(), connection.apis);
+    let path = request.uri().path();
+    let headers = request.headers();
+    let apis = connection.apis;
     let is_grpc = request.version() == Version::HTTP_2
         && (headers.get(CONTENT_TYPE))
             .is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
@@ -146,7 +148,8 @@ pub fn serve(
     outlet: Outlet,
 ) -> impl Future<Output = ()> + Send {
     connection.is_used.store(true, Ordering::Relaxed);
-    let (asked, inlet) = (classify(connection, &request), request.into_body());
+    let asked = classify(connection, &request);
+    let inlet = request.into_body();
     async move {
         let format = match &asked {
             RequestKind::Call(call, _) => call.format,
@@ -163,12 +166,11 @@ pub fn serve(
                 inlet
             }
             RequestKind::Call(mut call, Ok(order)) => {
-                let (call_metrics, pools) = (
-                    CallMetrics::begin(order.route),
-                    ROUTES[order.route].function.pools,
-                );
+                let call_metrics = CallMetrics::begin(order.route);
+                let pools = ROUTES[order.route].function.pools;
                 let bytes_max = call.member.limits.request_bytes + OVERHEAD_BYTES;
-                let (framer, account) = (Framer::new(format, bytes_max), Arc::clone(&call.account));
+                let framer = Framer::new(format, bytes_max);
+                let account = Arc::clone(&call.account);
                 let source = Source::new(inlet, framer, account, pools[1]);
                 let result = tokio::select! {
                     biased;

@@ -209,7 +209,8 @@ impl Sink {
         if waits_forever && lists.amount() == 0 {
             return Ok(progress.await);
         }
-        let (mut progress, mut waited) = (pin!(progress), Duration::ZERO);
+        let mut progress = pin!(progress);
+        let mut waited = Duration::ZERO;
         loop {
             if let Ok(result) = timeout(SLOW_READER_TIMEOUT, &mut progress).await {
                 return Ok(result);

@@ -56,12 +56,14 @@ impl Buffered {
     /// Scans newly received frames and rewrites their `:authority` header. A HEADERS frame is held
     /// back until it is complete.
     fn check_frames(&mut self) {
-        let (mut from, mut to) = (self.checked_bytes, self.checked_bytes);
+        let mut from = self.checked_bytes;
+        let mut to = self.checked_bytes;
         let bytes = &mut self.received;
         while let Some(head) = bytes.get(from..).and_then(<[u8]>::first_chunk) {
             let (length, is_headers) = authority::frame_of(head);
             self.has_request |= is_headers;
-            let (end, mut kept) = (bytes.len().min(from + length), length);
+            let end = bytes.len().min(from + length);
+            let mut kept = length;
             if is_headers && length <= FRAME_BYTES_MAX {
                 if end < from + length {
                     break;
@@ -74,7 +76,8 @@ impl Buffered {
             (from, to) = (from + length, to + kept);
         }
         if to < from {
-            let (end, saved) = (bytes.len(), from - to);
+            let end = bytes.len();
+            let saved = from - to;
             bytes.copy_within(from.min(end).., from.min(end) - saved);
             bytes.truncate(end - saved);
         }

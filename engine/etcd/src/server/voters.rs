@@ -75,7 +75,8 @@ impl Leadership {
     }
 
     async fn advance(&mut self, member: &Member, id: u64) -> StepResult {
-        let (node, node_id) = (&member.node, node_id_of(id).unwrap_or(-1));
+        let node = &member.node;
+        let node_id = node_id_of(id).unwrap_or(-1);
         let peers = node.peers().await?;
         let membership = member.membership();
         if !node.status().leads {

@@ -143,8 +143,10 @@ fn response(call: &Call, watch_id: i64, revision: i64) -> WatchResponse {
 }
 
 pub async fn serve(call: &Call, source: &Source, sink: &Sink) -> Result<()> {
-    let (watcher, interval) = (Watcher::open(call), call.member.limits.progress_interval);
-    let (mut ticks, mut has_requests) = (interval_at(Instant::now() + interval, interval), true);
+    let watcher = Watcher::open(call);
+    let interval = call.member.limits.progress_interval;
+    let mut ticks = interval_at(Instant::now() + interval, interval);
+    let mut has_requests = true;
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let progress = tokio::select! {
@@ -291,9 +293,10 @@ async fn send_events(
         let mut bytes = changes[0].bytes();
         let end = changes.windows(2).position(|pair| {
             bytes += pair[1].bytes();
-            match is_one_revision(&pair[0], &pair[1]) {
-                true => watch.0.fragment && bytes > call.member.limits.request_bytes as i64,
-                false => bytes > RESPONSE_BYTES,
+            if is_one_revision(&pair[0], &pair[1]) {
+                watch.0.fragment && bytes > call.member.limits.request_bytes as i64
+            } else {
+                bytes > RESPONSE_BYTES
             }
         });
         let (part, rest) = changes.split_at(end.map_or(changes.len(), |last| last + 1));
@@ -302,7 +305,8 @@ async fn send_events(
             fragment: rest.first().is_some_and(|next| is_one_revision(last, next)),
             ..response(call, watch.0.watch_id, last.new.mod_revision())
         };
-        let (head, events) = (call.reply(&head), part.to_vec());
+        let head = call.reply(&head);
+        let events = part.to_vec();
         let encode = move || Ok(head.with_items(Field::Many(11, "events"), events, AsEvent));
         let reply = match part.len() {
             ..=INLINE_STEPS_MAX => encode()?,

@@ -33,7 +33,8 @@ fn members(text: &str) -> Result<BTreeMap<String, Url>, String> {
         let (name, url) = entry
             .split_once('=')
             .ok_or("each member must have the form NAME=URL")?;
-        let (name, url): (_, Url) = (name.trim(), url.parse()?);
+        let name = name.trim();
+        let url: Url = url.parse()?;
         let others = members.iter().filter(|(other, _)| *other != name);
         for (other, its_url) in others {
             if node_id(other) == node_id(name) {
@@ -178,7 +179,8 @@ impl Cluster {
     }
 
     fn check(&self) -> Result<(), String> {
-        let (listener, others) = (&self.listener, self.other_peer_urls.values());
+        let listener = &self.listener;
+        let others = self.other_peer_urls.values();
         // The stored URLs of the other members may predate their switch to TLS.
         let mut all = others
             .clone()

@@ -46,7 +46,8 @@ fn nonempty_settings(section: &Section) -> impl Iterator<Item = (&String, String
 /// Parses a config file into a list of settings, in which later entries override earlier ones.
 pub fn entries(bytes: &[u8]) -> Result<Vec<Entry>, String> {
     let (document, has_more) = yaml::first_document(bytes)?;
-    let (mut outer, mut inner) = (Vec::new(), Vec::new());
+    let mut outer = Vec::new();
+    let mut inner = Vec::new();
     let top = match &*document {
         Node::Section(top) => top,
         empty if empty.is_empty() => &Section::new(),

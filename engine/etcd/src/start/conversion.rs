@@ -161,15 +161,16 @@ fn check_member_dir_matches(dir: &Path) -> Result<(), String> {
             .iter()
             .any(|name| dir.join(name).exists()),
     };
-    match fits {
-        true => Ok(()),
-        false => Err(format!(
+    if fits {
+        Ok(())
+    } else {
+        Err(format!(
             "the `member` directory in {} is an older copy or from another data directory, and \
              holds no data itself. Use the whole data directory that it came from, or move it into \
              the `wiped-N` directory that holds its data files and use that as --data-dir. To \
              start without data, remove `member`",
             dir.display()
-        )),
+        ))
     }
 }
 

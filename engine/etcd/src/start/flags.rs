@@ -124,7 +124,8 @@ impl Flags {
         arguments: &[String],
         variables: impl Iterator<Item = (String, String)>,
     ) -> Result<Self, String> {
-        let (mut flags, mut arguments) = (Self::default(), arguments.iter().peekable());
+        let mut flags = Self::default();
+        let mut arguments = arguments.iter().peekable();
         while let Some(argument) = arguments.next() {
             if argument == "--" && arguments.peek().is_none() {
                 break;
@@ -241,7 +242,8 @@ impl Flags {
     }
 
     fn set_entry(&mut self, entry: Entry) -> Result<(), String> {
-        let (key, name) = (&entry.key, entry.flag.trim_start_matches("experimental-"));
+        let key = &entry.key;
+        let name = entry.flag.trim_start_matches("experimental-");
         let matters = supported_flags().any(|known| known == name)
             || unsupported_flags().any(|((known, _), _)| known == name);
         let items = match entry.items {

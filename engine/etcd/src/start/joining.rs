@@ -34,7 +34,8 @@ pub async fn find_id(config: &Config, cluster: &Cluster) -> Result<(Option<i32>,
         leader,
         ..
     } = ask(config, cluster.id).await?;
-    let (name, url) = (&cluster.name, cluster.advertised.to_string());
+    let name = &cluster.name;
+    let url = cluster.advertised.to_string();
     let layout = Layout::of_version(state_version);
     let reserved = members
         .iter()
@@ -99,7 +100,8 @@ pub async fn look_for_other_cluster(config: &Config, cluster: &Cluster) {
 /// that still includes this member takes precedence.
 pub async fn find_peer_reporting_removal(config: &Config, cluster: &Cluster) -> Option<String> {
     let own = cluster.first.cluster_id?;
-    let (mut removal_reports, mut remover) = (removal_reports(config, cluster, own), None);
+    let mut removal_reports = removal_reports(config, cluster, own);
+    let mut remover = None;
     let mut deadline = Instant::now() + STARTUP_QUERY_TIMEOUT;
     while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
         match report {
@@ -121,10 +123,8 @@ pub async fn watch_for_split(member: &Member, config: &Config, cluster: &Cluster
         if !misses_a_voter(member).await {
             continue;
         }
-        let (mut removal_reports, deadline) = (
-            removal_reports(config, cluster, own),
-            Instant::now() + PEER_QUERY_TIMEOUT,
-        );
+        let mut removal_reports = removal_reports(config, cluster, own);
+        let deadline = Instant::now() + PEER_QUERY_TIMEOUT;
         while let Ok(Some(report)) = timeout_at(deadline, removal_reports.next()).await {
             if let Some((address, true)) = report {
                 tracing::error!(
@@ -155,9 +155,10 @@ fn removal_reports(
 async fn misses_a_voter(member: &Member) -> bool {
     let status = member.node.status();
     let is_missed = |peer: &Peer| peer.is_voter && !peer.is_reachable;
-    match status.leads {
-        true => (member.node.peers().await).is_ok_and(|all| all.iter().any(is_missed)),
-        false => status.leader.is_none(),
+    if status.leads {
+        (member.node.peers().await).is_ok_and(|all| all.iter().any(is_missed))
+    } else {
+        status.leader.is_none()
     }
 }
 

@@ -128,7 +128,8 @@ impl Layout {
     /// Moves the files of a stopped member to this layout. Each step can be repeated.
     pub fn finish_move(self, dir: &Path) -> Result<(), String> {
         let failed = |error| format!("cannot move the data in {}: {error}", dir.display());
-        let (nested, snap) = (Self::Nested.files(dir), dir.join("member/snap"));
+        let nested = Self::Nested.files(dir);
+        let snap = dir.join("member/snap");
         match self {
             Self::Nested => {
                 if snap.is_file() {

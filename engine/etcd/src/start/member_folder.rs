@@ -92,7 +92,8 @@ fn make(dir: &Path) -> Result<(), String> {
         // The directory was removed after being recorded, and the next start must detect that.
         _ if is_noted => return Ok(()),
         _ => {
-            let (random, starts) = (random_id(), 0);
+            let random = random_id();
+            let starts = 0;
             let mark = Mark { random, starts };
             write(dir, mark)
                 .map_err(|error| format!("cannot create {}/{MEMBER}: {error}", dir.display()))?;

@@ -24,7 +24,8 @@ pub struct Setup {
 }
 
 pub fn configure(flags: &Flags, dir: &Path, cluster: &Cluster) -> Result<Setup, Box<dyn Error>> {
-    let (own, joins) = (cluster.advertised.address(), cluster.first.joins);
+    let own = cluster.advertised.address();
+    let joins = cluster.first.joins;
     let backup = dir.join(directory::BACKUP);
     if backup.exists() && (joins || !cluster.is_first_start) {
         return Err(format!(

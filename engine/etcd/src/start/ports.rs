@@ -66,7 +66,8 @@ pub async fn open(settings: &Settings) -> Result<(Vec<Port>, Vec<SocketFile>), S
             Place::Unix(_) => Vec::new(),
         })
         .collect();
-    let (mut ports, mut files) = (Vec::new(), Vec::new());
+    let mut ports = Vec::new();
+    let mut files = Vec::new();
     for one in wanted {
         let failed = |error| cannot_listen(one.url, error);
         let sockets = match one.place {
@@ -112,12 +113,11 @@ fn group_by_address<'a>(
             all.len() - 1
         });
         let schemes = &mut all[index].schemes;
-        let earlier = match url.is_tls() {
-            true => {
-                let tls = Arc::clone(tls.ok_or_else(|| format!("{url} needs a certificate"))?);
-                schemes.tls.replace((tls, *apis)).map(|(_, apis)| apis)
-            }
-            false => schemes.plain.replace(*apis),
+        let earlier = if url.is_tls() {
+            let tls = Arc::clone(tls.ok_or_else(|| format!("{url} needs a certificate"))?);
+            schemes.tls.replace((tls, *apis)).map(|(_, apis)| apis)
+        } else {
+            schemes.plain.replace(*apis)
         };
         if earlier.is_some_and(|earlier| earlier != *apis) {
             return Err(format!(
@@ -204,8 +204,9 @@ async fn bind_unix(path: &str) -> io::Result<UnixListener> {
 /// replaced with `[::]`.
 pub fn peer_address(url: &Url) -> String {
     let has_both = || TcpSocket::new_v6().is_ok_and(|one| sockopt::ipv6_v6only(&one) == Ok(false));
-    match url.host == "0.0.0.0" && has_both() {
-        true => format!("[::]:{}", url.port),
-        false => url.address(),
+    if url.host == "0.0.0.0" && has_both() {
+        format!("[::]:{}", url.port)
+    } else {
+        url.address()
     }
 }

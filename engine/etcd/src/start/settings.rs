@@ -61,9 +61,10 @@ impl Settings {
         let secure: Vec<_> = ports.iter().filter(|(url, _)| url.is_tls()).collect();
         let tls = tls_flags::files(flags, "", !secure.is_empty()).map_err(|error| {
             let is_for_metrics = secure.iter().all(|(_, apis)| !serves_keys(apis));
-            match error == tls_flags::no_certificate("") && is_for_metrics {
-                true => NO_CERTIFICATE_FOR_METRICS.to_owned(),
-                false => error,
+            if error == tls_flags::no_certificate("") && is_for_metrics {
+                NO_CERTIFICATE_FOR_METRICS.to_owned()
+            } else {
+                error
             }
         })?;
         for (url, _) in ports

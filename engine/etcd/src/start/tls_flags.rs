@@ -101,7 +101,8 @@ fn limit_protocols(flags: &Flags, files: &mut Files, warns: bool) -> Result<(), 
     if files.versions.is_empty() {
         return Err("--tls-min-version is above --tls-max-version".to_owned());
     }
-    let (names, mut missing) = (names(flags, "cipher-suites")?, Vec::new());
+    let names = names(flags, "cipher-suites")?;
+    let mut missing = Vec::new();
     for name in &names {
         let is_among = |list: &str| list.split(' ').any(|known| known == name);
         match suite(name) {

@@ -28,7 +28,8 @@ pub async fn persist_urls(
     cluster: &Cluster,
     check_start: impl Fn() -> Result<(), String>,
 ) {
-    let (mut noted, mut own) = (cluster.first.clone(), None);
+    let mut noted = cluster.first.clone();
+    let mut own = None;
     loop {
         match persist_if_changed(member, dir, layout, cluster, &mut noted) {
             Ok(Some(new)) if own.as_ref() != Some(&new) => {

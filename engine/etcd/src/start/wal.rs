@@ -84,7 +84,8 @@ pub enum Fault {
 }
 
 pub fn parse(bytes: &[u8]) -> Result<InitialCluster, Fault> {
-    let (mut cluster, mut at) = (InitialCluster::default(), 0);
+    let mut cluster = InitialCluster::default();
+    let mut at = 0;
     let mut crc = Digest::new(CrcAlgorithm::Crc32Iscsi);
     while bytes[at..].iter().any(|byte| *byte != 0) {
         // etcdutl writes nothing after the snapshot record.
@@ -135,7 +136,8 @@ impl InitialCluster {
                 (self.own_id, self.cluster_id) = (metadata.member_id, metadata.cluster_id);
             }
             ENTRY => {
-                let (entry, next) = (decode::<Entry>(data)?, self.members.len() as u64 + 1);
+                let entry = decode::<Entry>(data)?;
+                let next = self.members.len() as u64 + 1;
                 if (entry.kind, entry.term, entry.index) != (CONF_CHANGE, 1, next) {
                     return Some(false);
                 }

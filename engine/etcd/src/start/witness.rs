@@ -76,7 +76,8 @@ impl Drop for Recorder {
 
 fn record(path: &Path, progress: &DurableProgress, dropped: &mpsc::Receiver<()>) {
     let mut recorded = DurablePosition::default();
-    let (mut unflushed, mut flushed_at) = (None::<File>, Instant::now());
+    let mut unflushed = None::<File>;
+    let mut flushed_at = Instant::now();
     while dropped.try_recv() == Err(TryRecvError::Empty) {
         let position = progress.watch();
         if std::mem::replace(&mut recorded, position) == position {

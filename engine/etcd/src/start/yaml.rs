@@ -115,7 +115,8 @@ fn repair(text: &str, error: &ScanError) -> Option<String> {
 
 /// Returns the index of the closing quote of the quoted string at the start of `text`.
 fn closing_quote(text: &str) -> Option<usize> {
-    let (bytes, mut at) = (text.as_bytes(), 1);
+    let bytes = text.as_bytes();
+    let mut at = 1;
     loop {
         match (bytes[0], bytes.get(at..)?) {
             (b'"', [b'\\', ..]) | (b'\'', [b'\'', b'\'', ..]) => at += 2,
@@ -168,7 +169,8 @@ impl Reader<'_> {
         if level > DEPTH_MAX {
             return Err(self.fault("the values are nested too deeply"));
         }
-        let (mut size, mut depth) = (1, 0);
+        let mut size = 1;
+        let mut depth = 0;
         let mut children = |reader: &mut Self| {
             let mut all = Vec::new();
             while let Some(child) = reader.value(level + 1)? {

@@ -192,9 +192,10 @@ impl Auth {
             Ok(())
         } else if let Some(new) = &change.set_password {
             let old = self.user(&new.name)?.clone();
-            let hash = match old.has_password() {
-                true => new.hash.clone(),
-                false => Bytes::new(),
+            let hash = if old.has_password() {
+                new.hash.clone()
+            } else {
+                Bytes::new()
             };
             self.put_user(User { hash, since, ..old })
         } else if let Some(RoleRevoke { name, role }) = &change.revoke_role {

@@ -169,7 +169,8 @@ fn check_hash(file: &mut (impl Read + Seek)) -> io::Result<()> {
         )));
     }
     file.rewind()?;
-    let (mut hashed, mut stated) = (CountingWriter::new(io::sink(), true), Vec::new());
+    let mut hashed = CountingWriter::new(io::sink(), true);
+    let mut stated = Vec::new();
     io::copy(&mut file.by_ref().take(end - HASH_BYTES), &mut hashed)?;
     file.take(HASH_BYTES).read_to_end(&mut stated)?;
     if stated != hashed.digest() {

@@ -139,7 +139,9 @@ impl HistoryRead {
     /// Scans a batch of whole revisions sequentially. Returns the matching events and the next
     /// revision to read, or `None` if `steps` runs out.
     fn read_in_order(&self, steps: &mut WorkBudget) -> Option<(Vec<Change>, i64)> {
-        let (mut events, mut bytes, mut last) = (Vec::new(), 0, 0);
+        let mut events = Vec::new();
+        let mut bytes = 0;
+        let mut last = 0;
         let positions = self.keys.positions_from(self.behind.next);
         for (read, change) in self.keys.history().changes(positions).enumerate() {
             let revision = change.new.mod_revision();

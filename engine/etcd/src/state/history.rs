@@ -67,9 +67,10 @@ impl History {
     }
 
     fn block(&self, number: u64) -> &Block {
-        match number == self.end / BLOCK_LINKS {
-            true => &self.last,
-            false => &self.blocks[&number],
+        if number == self.end / BLOCK_LINKS {
+            &self.last
+        } else {
+            &self.blocks[&number]
         }
     }
 
@@ -111,9 +112,10 @@ impl History {
         let Range { mut start, mut end } = self.positions();
         while start < end {
             let middle = start.midpoint(end);
-            match self.link(middle).change.new.mod_revision() < revision {
-                true => start = middle + 1,
-                false => end = middle,
+            if self.link(middle).change.new.mod_revision() < revision {
+                start = middle + 1;
+            } else {
+                end = middle;
             }
         }
         start

@@ -276,7 +276,8 @@ impl Keys {
         if revision == self.revision || keys.1.is_empty() || !keys.has(keys.0) {
             return self.count_uncached(keys, revision, steps);
         }
-        let (known, before) = (self.count_cache.take(keys, revision), steps.0);
+        let known = self.count_cache.take(keys, revision);
+        let before = steps.0;
         let count = match &known {
             Some(known) if known.key == keys.0 => Ok(known.count),
             Some(known) => (self.count_uncached(Interval(&known.key, keys.0), revision, steps))
@@ -508,7 +509,8 @@ impl Keys {
     /// Processes about `bytes` bytes starting at key `from`. Returns the key at which to continue,
     /// or `None` when done.
     pub fn repack(&mut self, from: &[u8], mut bytes: i64) -> Option<Vec<u8>> {
-        let (mut old, mut next) = (Vec::new(), None);
+        let mut old = Vec::new();
+        let mut next = None;
         self.latest.walk(Interval(from, &[0]), |met| match met {
             Visited::Group(_) => WalkAction::Enter,
             Visited::Key(entry) if bytes <= 0 => {

@@ -77,9 +77,10 @@ impl Membership {
 
     /// Returns whether the engine has a voter with this ID, whatever its data directory.
     fn has_vote(&self, id: u64) -> bool {
-        match self.voters.is_empty() {
-            true => self.announcement(id).is_some_and(|own| !own.is_learner),
-            false => self.voters.contains(&id),
+        if self.voters.is_empty() {
+            self.announcement(id).is_some_and(|own| !own.is_learner)
+        } else {
+            self.voters.contains(&id)
         }
     }
 
@@ -134,11 +135,9 @@ impl Membership {
     /// Returns the leader's next step for a member, or `None` if there is nothing to do now.
     pub fn next_step(&self, id: u64, contact: Contact) -> Option<Step> {
         let propose = |change| Some(Step::Propose(Box::new(change)));
-        let (wish, has_vote, own) = (
-            self.roster.wish_of(id),
-            self.has_vote(id),
-            self.announcement(id),
-        );
+        let wish = self.roster.wish_of(id);
+        let has_vote = self.has_vote(id);
+        let own = self.announcement(id);
         // A member announces itself only after it has caught up.
         let is_candidate = contact.has_observer && own.is_some_and(|own| own.is_learner);
         let replaces_voter = is_candidate && contact.is_voter_silent;

@@ -206,7 +206,8 @@ impl StateMachine for Machine {
             ..
         } = state;
         let end = |store: &Store| store.keys.history().positions().end;
-        let (known, outcome) = (end(store), store.apply(&command));
+        let known = end(store);
+        let outcome = store.apply(&command);
         let written = known..end(store);
         let changes = store.keys.history().changes(written.clone());
         *puts += changes.filter(|change| change.new.is_live()).count() as u64;

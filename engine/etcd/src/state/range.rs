@@ -45,13 +45,14 @@ pub fn entries_max(keys: &Keys, range: &RangeRequest) -> usize {
 }
 
 pub fn find(keys: &Keys, range: &RangeRequest, steps: &mut WorkBudget) -> Result<RangeResult> {
-    let (limit, is_sorted) = (limit_of(range), is_sorted(range));
+    let limit = limit_of(range);
+    let is_sorted = is_sorted(range);
     let within = |revision, min, max| revision >= min && (max == 0 || revision <= max);
-    let (interval, revision) = (
-        Interval(&range.key, &range.range_end),
-        keys.readable(range.revision)?,
-    );
-    let (mut entries, mut count, mut has_all) = (Vec::new(), 0, !range.count_only);
+    let interval = Interval(&range.key, &range.range_end);
+    let revision = keys.readable(range.revision)?;
+    let mut entries = Vec::new();
+    let mut count = 0;
+    let mut has_all = !range.count_only;
     if has_all {
         keys.scan(interval, revision, steps, |entry| {
             count += 1;

@@ -68,9 +68,10 @@ impl Auth {
     }
 
     pub fn check_login(&self, caller: &Caller) -> Result<()> {
-        match self.is_open_to(caller) {
-            true => Ok(()),
-            false => self.user_of(caller).map(drop),
+        if self.is_open_to(caller) {
+            Ok(())
+        } else {
+            self.user_of(caller).map(drop)
         }
     }
 
@@ -109,9 +110,10 @@ impl Rights<'_> {
             Access::Read => &role.readable,
             Access::Write => &role.writable,
         });
-        let end = match step >= STEPS_BEFORE_UNION || union.get().is_some() {
-            true => union.get_or_init(|| Spans::union(all)).end_from(key),
-            false => all.filter_map(|spans| spans.end_from(key)).max(),
+        let end = if step >= STEPS_BEFORE_UNION || union.get().is_some() {
+            union.get_or_init(|| Spans::union(all)).end_from(key)
+        } else {
+            all.filter_map(|spans| spans.end_from(key)).max()
         };
         end.ok_or(Error::DENIED)
     }
@@ -121,7 +123,8 @@ impl Rights<'_> {
     /// A reversed range is empty, and needs only its first key. Another verdict would need a new
     /// state version, because members must apply a logged Txn as every earlier release did.
     pub fn check_keys(&self, access: Access, keys: Interval<'_>) -> Result<()> {
-        let (mut from, mut step) = (keys.0, 0);
+        let mut from = keys.0;
+        let mut step = 0;
         while let End::Before(next) = self.end_from(access, from, step)?
             && keys.has(next)
         {
@@ -136,7 +139,8 @@ impl Rights<'_> {
         if lease == 0 || matches!(self, Self::All) {
             return Ok(());
         }
-        let (mut from, mut step): (&[u8], _) = (&[], 0);
+        let mut from: &[u8] = &[];
+        let mut step = 0;
         while let Some(entry) = keys.of_lease_from(lease, from).next()
             && let End::Before(next) = self.end_from(access, entry.key(), step)?
         {
@@ -150,9 +154,10 @@ impl Rights<'_> {
     pub fn check_op(&self, op: Op<'_>, keys: &Keys) -> Result<()> {
         let write = |interval, shows_old: bool| {
             self.check_keys(Access::Write, interval)?;
-            match shows_old {
-                true => self.check_keys(Access::Read, interval),
-                false => Ok(()),
+            if shows_old {
+                self.check_keys(Access::Read, interval)
+            } else {
+                Ok(())
             }
         };
         match op {

@@ -31,7 +31,8 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
         out.write_all(&(bytes.len() as u32).to_be_bytes())?;
         out.write_all(&bytes)
     }
-    let (keys, auth) = (&store.keys, &store.auth);
+    let keys = &store.keys;
+    let auth = &store.auth;
     if version < 2 && (*auth != Auth::default() || store.roster != Roster::default()) {
         return Err(io::Error::other(
             "version 1 cannot hold users or added members",
@@ -52,7 +53,8 @@ pub fn save(store: &Store, version: u16, out: &mut dyn Write) -> io::Result<()> 
         .values()
         .try_for_each(|lease| write(lease, out))?;
     write(&Empty {}, out)?;
-    let (mut message, mut bytes) = (Vec::new(), 0);
+    let mut message = Vec::new();
+    let mut bytes = 0;
     for entry in keys.versions() {
         let fields = entry.fields();
         message.clear();

@@ -49,7 +49,8 @@ impl Sessions {
 
     /// Returns the owner of an unexpired token, and resets the token's idle timer.
     pub fn caller(&mut self, hash: &[u8]) -> Option<Caller> {
-        let ((caller, used), now) = (self.by_hash.get_mut(hash)?, Instant::now());
+        let (caller, used) = self.by_hash.get_mut(hash)?;
+        let now = Instant::now();
         if now - *used >= self.ttl? {
             return None;
         }
@@ -58,7 +59,8 @@ impl Sessions {
     }
 
     pub fn forget_ended(&mut self) {
-        let (ttl, now) = (self.ttl.unwrap_or_default(), Instant::now());
+        let ttl = self.ttl.unwrap_or_default();
+        let now = Instant::now();
         self.by_hash.retain(|_, (_, used)| now - *used < ttl);
     }
 

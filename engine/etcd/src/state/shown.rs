@@ -41,14 +41,16 @@ impl Show<Entry> for FieldSelection {
     }
 
     fn reply(&self, format: Format, entry: &Entry) -> Reply {
-        let (fields, all) = (self.fields(entry), entry.kv());
+        let fields = self.fields(entry);
+        let all = entry.kv();
         let mut kv = KeyValue {
             value: all.value.slice(..fields.value.len()),
             lease: fields.lease,
             ..all
         };
         let large = |part: &mut Bytes| (part.len() > EAGER_ENCODING_BYTES).then(|| take(part));
-        let (key, value) = (large(&mut kv.key), large(&mut kv.value));
+        let key = large(&mut kv.key);
+        let value = large(&mut kv.value);
         Reply::of(format, &kv)
             .with_bytes(Field::One(1, "key"), key)
             .with_bytes(Field::One(5, "value"), value)

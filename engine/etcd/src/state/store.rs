@@ -93,9 +93,10 @@ impl Command {
     pub fn version(&self) -> u16 {
         let freezes = (self.alarm.as_ref())
             .is_some_and(|one| one.alarm == alarm::CORRUPT && one.action == action::ACTIVATE);
-        match self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
-            true => 2,
-            false => 1,
+        if self.auth.is_some() || self.login.is_some() || self.roster.is_some() || freezes {
+            2
+        } else {
+            1
         }
     }
 
@@ -138,7 +139,8 @@ impl Store {
     /// Checks that the command's caller is currently permitted to execute it. Internal commands
     /// always pass, because clients cannot submit them.
     fn check_permissions(&self, command: &Command) -> Result<()> {
-        let (auth, nobody) = (&self.auth, Caller::default());
+        let auth = &self.auth;
+        let nobody = Caller::default();
         let caller = command.caller.as_ref().unwrap_or(&nobody);
         if let Some(op) = command.op() {
             auth.rights(caller).check_op(op, &self.keys)
@@ -224,7 +226,8 @@ impl Store {
         Error::TTL_TOO_LARGE.unless(ttl <= TTL_MAX)?;
         Error::LEASE_EXISTS.unless(!self.leases.contains_key(&id))?;
         self.cluster.grants += 1;
-        let (ttl, serial) = (ttl.max(TTL_MIN), self.cluster.grants);
+        let ttl = ttl.max(TTL_MIN);
+        let serial = self.cluster.grants;
         self.leases.insert(id, Lease { id, ttl, serial });
         Ok(())
     }

@@ -30,9 +30,10 @@ impl Summary {
         let written_revision = entry.mod_revision();
         Self {
             live_keys: entry.is_live().into(),
-            created_or_deleted_revision: match entry.is_live() {
-                true => entry.create_revision(),
-                false => written_revision,
+            created_or_deleted_revision: if entry.is_live() {
+                entry.create_revision()
+            } else {
+                written_revision
             },
             written_revision,
         }
@@ -146,7 +147,8 @@ impl Node {
             }
             Self::Inner(subtrees) => {
                 let way = |key| child_index(subtrees, key);
-                let (first, last) = (from.map_or(0, way), to.map_or(subtrees.len() - 1, way));
+                let first = from.map_or(0, way);
+                let last = to.map_or(subtrees.len() - 1, way);
                 for (at, subtree) in (first..).zip(&subtrees[first..=last]) {
                     let edges = (from.filter(|_| at == first), to.filter(|_| at == last));
                     let then = match edges {
@@ -275,7 +277,8 @@ fn join_if_small(subtrees: &mut Vec<Subtree>, upper: usize) {
     if !matches!(pair, Some([one, other]) if one.node.len() + other.node.len() <= FANOUT * 3 / 4) {
         return;
     }
-    let (taken, lower) = (subtrees.remove(upper), &mut subtrees[upper - 1]);
+    let taken = subtrees.remove(upper);
+    let lower = &mut subtrees[upper - 1];
     lower.summary = lower.summary.and(taken.summary);
     match (
         Arc::make_mut(&mut lower.node),

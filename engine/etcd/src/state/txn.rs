@@ -128,7 +128,8 @@ impl Plan {
             Op::Txn(txn) => {
                 let mut succeeded = true;
                 for compare in &txn.compare {
-                    let (interval, mut all) = (Interval(&compare.key, &compare.range_end), None);
+                    let interval = Interval(&compare.key, &compare.range_end);
+                    let mut all = None;
                     keys.scan_current(interval, &mut self.steps, |entry| {
                         all = Some(all != Some(false) && holds(compare, entry.fields()));
                     })?;
@@ -171,7 +172,8 @@ impl Plan {
                 Effect::Put(old.filter(|_| put.prev_kv))
             }
             Op::Delete(delete) => {
-                let (interval, mut old) = (Interval(&delete.key, &delete.range_end), Vec::new());
+                let interval = Interval(&delete.key, &delete.range_end);
+                let mut old = Vec::new();
                 keys.scan_current(interval, &mut WorkBudget(usize::MAX), |entry| {
                     old.push(entry.clone())
                 })

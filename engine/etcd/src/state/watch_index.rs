@@ -39,9 +39,10 @@ struct Bucket {
 pub struct Index(BTreeMap<usize, HashMap<Box<[u8]>, Bucket>>);
 
 fn set<T: Ord>(items: &mut BTreeSet<T>, item: T, is_listed: bool) {
-    match is_listed {
-        true => items.insert(item),
-        false => items.remove(&item),
+    if is_listed {
+        items.insert(item);
+    } else {
+        items.remove(&item);
     };
 }
 

@@ -316,7 +316,8 @@ impl Watches {
             due.compacted = Some((id, keys.history_from.max(1)));
             return due;
         }
-        let (watch, left) = (&stream.watches[&id], keys.positions_from(behind.next));
+        let watch = &stream.watches[&id];
+        let left = keys.positions_from(behind.next);
         if left.end - left.start > LAST_CHANGES {
             due.history_read = Some(HistoryRead::new(Arc::clone(watch), keys.clone(), behind));
             return due;

@@ -24,9 +24,10 @@ pub struct Access {
 /// Quotes `text` as a single shell argument, if necessary.
 fn shell_quote(text: &str) -> String {
     let is_plain = |one: char| one.is_ascii_alphanumeric() || "/.:_-".contains(one);
-    match text.chars().all(is_plain) {
-        true => text.to_owned(),
-        false => format!("'{}'", text.replace('\'', r"'\''")),
+    if text.chars().all(is_plain) {
+        text.to_owned()
+    } else {
+        format!("'{}'", text.replace('\'', r"'\''"))
     }
 }
 
@@ -77,8 +78,9 @@ impl Access {
 
 /// Formats a server error, adding a hint about `--user` if logging in would help.
 pub fn with_login_hint(error: &Error) -> String {
-    match [Error::NO_LOGIN, Error::DENIED].contains(error) {
-        true => format!("{error}. Pass a user with the root role in --user"),
-        false => error.to_string(),
+    if [Error::NO_LOGIN, Error::DENIED].contains(error) {
+        format!("{error}. Pass a user with the root role in --user")
+    } else {
+        error.to_string()
     }
 }

@@ -68,7 +68,8 @@ pub async fn header(source: &Client) -> Result<Header> {
 }
 
 async fn copy_once(source: &Client, end: End<'_>) -> Result<Store> {
-    let (mut keys, mut progress) = (read_keys(source).await?, Progress::default());
+    let mut keys = read_keys(source).await?;
+    let mut progress = Progress::default();
     loop {
         match end {
             End::AtOnce => {}
@@ -122,11 +123,10 @@ async fn read_keys(source: &Client) -> Result<Keys> {
         ..RangeRequest::default()
     };
     let mut page: RangeResponse = source.call("KV/Range", &request).await?;
-    let (revision, total) = (page.header.take().unwrap_or_default().revision, page.count);
-    let (mut keys, mut progress) = (
-        Keys::at(revision, revision, revision + 1),
-        Progress::default(),
-    );
+    let revision = page.header.take().unwrap_or_default().revision;
+    let total = page.count;
+    let mut keys = Keys::at(revision, revision, revision + 1);
+    let mut progress = Progress::default();
     loop {
         page.kvs.iter().for_each(|kv| keys.import_version(kv));
         progress.show(format_args!("copied {} of {total} keys", keys.live()));
@@ -198,10 +198,8 @@ async fn read_leases(source: &Client, store: &mut Store) -> Result<()> {
         .map(|entry| entry.lease())
         .filter(|id| *id != 0)
         .collect();
-    let (all, mut progress) = (
-        &used | &leases.iter().map(|lease| lease.id).collect(),
-        Progress::default(),
-    );
+    let all = &used | &leases.iter().map(|lease| lease.id).collect();
+    let mut progress = Progress::default();
     let ask = |&id| async move {
         let request = LeaseId { id, keys: false };
         (source.call::<LeaseResponse>("Lease/LeaseTimeToLive", &request)).await

@@ -60,7 +60,8 @@ pub async fn export(store: &Store, target: &Client, allows_lower: bool) -> Outco
 async fn write(store: &Store, target: &Client, leases: &Leases<'_>) -> Result<()> {
     let mut entries: Vec<&Entry> = store.keys.live_entries().collect();
     entries.sort_by_key(|entry| (entry.lease() != 0, entry.create_revision()));
-    let (mut rest, mut progress) = (&entries[..], Progress::default());
+    let mut rest = &entries[..];
+    let mut progress = Progress::default();
     let mut ungranted: BTreeSet<i64> = store.leases.keys().copied().collect();
     while let Some(first) = rest.first() {
         if ungranted.remove(&first.lease()) {

@@ -55,7 +55,8 @@ impl Freeze {
 
     pub async fn raise(&self, client: &Client) -> Result<()> {
         let mut is_raised = Arc::clone(&self.is_raised).lock_owned().await;
-        let (client, request) = (client.clone(), self.request(action::ACTIVATE));
+        let client = client.clone();
+        let request = self.request(action::ACTIVATE);
         // A signal must not cancel the call, or the request to disarm could overtake it.
         let call = tokio::spawn(async move {
             let before = std::mem::replace(&mut *is_raised, true);

@@ -29,7 +29,8 @@ impl<'a> Leases<'a> {
     }
 
     pub async fn grant(&self, &Lease { id, ttl, .. }: &Lease) -> Result<()> {
-        let (sent, request) = (Instant::now(), GrantRequest { id, ttl });
+        let sent = Instant::now();
+        let request = GrantRequest { id, ttl };
         let _: Done = self.target.call("Lease/LeaseGrant", &request).await?;
         self.plan(sent, id, ttl);
         Ok(())

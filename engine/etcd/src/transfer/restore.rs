@@ -80,7 +80,8 @@ pub fn restore(
             .map_err(unwritable)?;
         Ok::<_, String>(backup)
     };
-    let (result, removed) = (steps(), fs::remove_dir_all(&scratch));
+    let result = steps();
+    let removed = fs::remove_dir_all(&scratch);
     let backup = result?;
     removed.and_then(|()| sync_dir(dir)).map_err(unwritable)?;
     let store = &backup.store;

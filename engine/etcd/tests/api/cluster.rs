@@ -92,10 +92,8 @@ fn r56_r57_r59_member_without_a_quorum_serves_only_local_reads() {
     plain.run("puts a \n watch {key: b}");
     strict.run("watch {key: b}");
     members.cluster.kill_all(&[1, 2]).unwrap();
-    let (start, put) = (
-        Instant::now(),
-        std::thread::spawn(move || writer.run("put {key: c} => 14 request timed out")),
-    );
+    let start = Instant::now();
+    let put = std::thread::spawn(move || writer.run("put {key: c} => 14 request timed out"));
     plain.run("get {key: a} => 14 request timed out");
     put.join().unwrap();
     assert!(start.elapsed().as_secs() < 7);

@@ -106,7 +106,8 @@ fn no_bbolt_branch_page_has_a_single_child() {
 
 #[test]
 fn damaged_backup_error_names_the_position_and_leaves_the_directory_empty() {
-    let (members, sound) = (Members::new(1, ""), file_of(&filled_store(3, 9000)));
+    let members = Members::new(1, "");
+    let sound = file_of(&filled_store(3, 9000));
     fs::create_dir(members.path("new")).unwrap();
     let restore = |file: &[u8], more: &str| {
         fs::write(members.path("file"), file).unwrap();
@@ -122,7 +123,8 @@ fn damaged_backup_error_names_the_position_and_leaves_the_directory_empty() {
         file
     };
     let branch = branches(&sound)[0].0;
-    let (page, [first, second]) = (branch / PAGE, [24, 40].map(|at| branch + at));
+    let page = branch / PAGE;
+    let [first, second] = [24, 40].map(|at| branch + at);
     let leaf = number(&sound, first, 8) * PAGE;
     let cycle = format!(
         "page {page}, at byte {}: page {page} is used twice",
@@ -150,10 +152,8 @@ fn damaged_backup_error_names_the_position_and_leaves_the_directory_empty() {
 
 #[test]
 fn an_import_names_the_quota_that_a_large_store_needs() {
-    let (old, new) = (
-        Members::new(1, "--quota-backend-bytes=10000"),
-        Members::new(1, ""),
-    );
+    let old = Members::new(1, "--quota-backend-bytes=10000");
+    let new = Members::new(1, "");
     let old = old.started();
     old.session(0).fill(1, 20_000);
     let words = format!("import --no-wait --from {} file", old.url(0));

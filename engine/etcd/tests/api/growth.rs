@@ -15,7 +15,8 @@ use quorate_etcd::state::watch_index::Index;
 use std::sync::Arc;
 
 fn put(keys: &mut Keys, key: &str) {
-    let (old, revision) = (keys.get(key.as_bytes()), keys.revision + 1);
+    let old = keys.get(key.as_bytes());
+    let revision = keys.revision + 1;
     keys.import_version(&KeyValue {
         key: key.to_owned().into(),
         create_revision: old.map_or(revision, |old| old.create_revision()),
@@ -53,7 +54,8 @@ fn list(keys: &Keys, revision: i64, count: usize) -> Vec<usize> {
 fn paginated_list_cost_is_linear_in_its_keys() {
     let [few, many] = [3000, 30_000].map(|count| {
         let mut keys = filled_keys(count);
-        let (revision, now) = (keys.revision, list(&keys, 0, count));
+        let revision = keys.revision;
+        let now = list(&keys, 0, count);
         assert!(now.iter().all(|steps| *steps < 300), "{now:?}");
         // Simulate deletions and insertions across the whole range during a paginated list.
         for number in (0..count).step_by(10) {
@@ -68,7 +70,8 @@ fn paginated_list_cost_is_linear_in_its_keys() {
 
 #[test]
 fn historical_read_cost_is_logarithmic_in_the_number_of_versions() {
-    let (mut keys, mut range) = (Keys::default(), message::<RangeRequest>("{key: a}"));
+    let mut keys = Keys::default();
+    let mut range = message::<RangeRequest>("{key: a}");
     for round in 1..=2 {
         (0..20_000).for_each(|_| put(&mut keys, "a"));
         for revision in (keys.compacted.max(2)..=keys.revision).step_by(7) {
@@ -91,14 +94,16 @@ fn compaction_defers_freeing_to_an_incremental_sweep() {
     let delete = message::<DeleteRequest>("{key: k, end: l}").into();
     (store.apply(&Command::with(|command| command.delete = Some(delete)))).unwrap();
     put(&mut store.keys, "a");
-    let (revision, held) = (store.keys.revision, store.keys.scan_steps());
+    let revision = store.keys.revision;
+    let held = store.keys.scan_steps();
     let compact = Command::with(|command| command.compact = Some(Revision { revision }));
     store.apply(&compact).unwrap();
     assert_eq!((store.keys.scan_steps(), store.bytes()), (held, 257));
     let machine = Machine::default();
     machine.replace(store);
     let left = || machine.lock().store.keys.scan_steps();
-    let (mut before, mut has_more) = (held, true);
+    let mut before = held;
+    let mut has_more = true;
     while has_more {
         has_more = machine.sweep();
         assert!(before - left() <= 2 * 256);
@@ -155,7 +160,8 @@ fn a_write_visits_only_the_watches_of_its_key() {
     };
     let mut watches: Vec<(Bytes, Bytes)> = (0..3000).map(|_| (key(1), key(0))).collect();
     watches.retain(|(key, end)| Interval(key, end).has(key));
-    let (mut index, ids) = (Index::default(), 0..watches.len());
+    let mut index = Index::default();
+    let ids = 0..watches.len();
     for (is_listed, step) in [(true, 1), (false, 2), (false, 1)] {
         for id in ids.clone().step_by(step) {
             index.set(&watches[id].0, &watches[id].1, (0, id as i64), is_listed);

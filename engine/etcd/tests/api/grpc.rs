@@ -22,7 +22,8 @@ fn any_http2_authority_header_is_accepted() {
     ];
     let mut bytes = Vec::new();
     for (stream, field) in (1..).step_by(2).zip(&fields) {
-        let (block, padded_with_priority) = (headers("KV/Put", field), 0x28);
+        let block = headers("KV/Put", field);
+        let padded_with_priority = 0x28;
         bytes.extend(match stream {
             1 => {
                 let payload = [&[3, 0, 0, 0, 0, 9], &block[..], &[0; 3]].concat();
@@ -48,7 +49,8 @@ fn any_http2_authority_header_is_accepted() {
 #[test]
 fn grpc_path_must_include_the_package_of_its_service() {
     let members = Members::new(1, "").started();
-    let (mut session, put) = (members.session(0), message::<PutRequest>("{key: a}"));
+    let mut session = members.session(0);
+    let put = message::<PutRequest>("{key: a}");
     for method in [
         "other.KV/Put",
         "v3lockpb.KV/Put",
@@ -123,7 +125,8 @@ fn thousands_of_concurrent_lease_renewals_get_responses_in_order() {
     let members = Members::new(3, "").started();
     let follower = members.roles()[1];
     (members.session(follower)).run("grant {ID: 7, TTL: 600} \n grant {ID: 4000, TTL: 700}");
-    let (mut frames, mut received) = (Frames::connect(members.port(follower)).unwrap(), Vec::new());
+    let mut frames = Frames::connect(members.port(follower)).unwrap();
+    let mut received = Vec::new();
     frames.open(1, "Lease/LeaseKeepAlive");
     let requests = (1..=6000).flat_map(|id| data(1, 0, &LeaseId { id, keys: false }));
     frames.send(&Vec::from_iter(requests));

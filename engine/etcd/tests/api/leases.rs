@@ -37,7 +37,8 @@ scripts! {
 
 #[test]
 fn r50_a_lease_deletes_its_keys_after_its_ttl() {
-    let (members, start) = (Members::new(1, "").started(), Instant::now());
+    let members = Members::new(1, "").started();
+    let start = Instant::now();
     members.session(0).run(
         "grant {ID: 1, TTL: 2}
          watch {key: a}

@@ -167,7 +167,8 @@ impl Model {
             has_observer: fetches && !self.holds_vote(host),
             is_removal_overdue,
         };
-        let (phase, before) = (self.view.phase(id), self.votes.clone());
+        let phase = self.view.phase(id);
+        let before = self.votes.clone();
         match self.view.next_step(id, contact) {
             Some(Step::Propose(change)) => self.commit(&change),
             Some(Step::AddVoter) => {
@@ -253,7 +254,8 @@ fn member_list_and_health_checks_never_overstate_fault_tolerance_and_converge_to
     let mut replaced_directories = 0;
     for seed in 0..100 {
         println!("seed {seed}");
-        let (mut model, mut random) = (Model::new(), Random { seed, revision: 0 });
+        let mut model = Model::new();
+        let mut random = Random { seed, revision: 0 };
         for _ in 0..4 {
             for _ in 0..200 {
                 model.step(&mut random);

@@ -49,7 +49,8 @@ fn unix_sockets_serve_after_a_kill_and_are_removed_at_the_end() {
 #[test]
 fn one_port_serves_http_and_https() {
     let mut members = Members::new(1, "").secured();
-    let (secure, plain) = (members.url(0), members.url(0).replace("https", "http"));
+    let secure = members.url(0);
+    let plain = members.url(0).replace("https", "http");
     members.flags += &format!(" --listen-client-urls {secure},{plain}");
     members.start_all();
     members.session(0).run("puts a");

@@ -41,7 +41,8 @@ fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
         .detection(FailureDetection::Fixed)
         .started();
     let mut first = members.session(0);
-    let (first_id, second) = (own_id(&members, 0), add(&members, &first, 1, false));
+    let first_id = own_id(&members, 0);
+    let second = add(&members, &first, 1, false);
     // An added voter does not count toward the quorum until it has started.
     first.run(&format!(
         "puts a
@@ -67,10 +68,8 @@ fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
     ));
     // The leader removes itself, and still responds.
     let leader = members.roles()[0];
-    let (removal, next) = (
-        format!("MemberRemove {{ID: {}}}", own_id(&members, leader)),
-        (leader + 1) % 3,
-    );
+    let removal = format!("MemberRemove {{ID: {}}}", own_id(&members, leader));
+    let next = (leader + 1) % 3;
     (members.session(leader)).run(&format!("{removal} => {{members: [{{}}, {{}}]}}"));
     assert!(members.end_of(leader));
     members.start(leader);
@@ -81,7 +80,8 @@ fn a_cluster_grows_to_three_and_shrinks_to_its_last_member() {
             .count(),
         2
     );
-    let (last, next_id) = ((leader + 2) % 3, own_id(&members, next));
+    let last = (leader + 2) % 3;
+    let next_id = own_id(&members, next);
     members.session(last).run(&format!(
         "{removal} => 5 member not found \n MemberRemove {{ID: {next_id}}} => {{members: [{{}}]}}"
     ));
@@ -97,7 +97,8 @@ fn a_member_that_has_lost_its_disk_is_removed_and_added_with_a_new_id() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .started();
-    let ([old, other], mut session) = ([2, 1].map(|one| own_id(&members, one)), members.session(0));
+    let [old, other] = [2, 1].map(|one| own_id(&members, one));
+    let mut session = members.session(0);
     members.kill(2);
     wipe(&members, 2);
     // The outage outlasts the fetch timeout, after which the member counts as unreachable.
@@ -189,7 +190,8 @@ fn a_member_keeps_its_id_under_a_new_name_and_takes_an_updated_url() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Fixed)
         .started();
-    let (id, moved) = (own_id(&members, 2), members.url(110));
+    let id = own_id(&members, 2);
+    let moved = members.url(110);
     (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
     members.wait_for_log(2, "from its next start");
     members.stop(2);
@@ -229,7 +231,8 @@ fn sole_member_with_a_wrong_peer_url_is_updated_and_joined_without_a_restart() {
     let wrong = members.url(100).replace("127.0.0.1", "127.0.0.9");
     members.flags = format!("--initial-advertise-peer-urls={wrong} --initial-cluster=m0={wrong}");
     members.start_all();
-    let (id, right) = (own_id(&members, 0), members.url(100));
+    let id = own_id(&members, 0);
+    let right = members.url(100);
     (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{right}']}}"));
     members.wait_for("the second start", || {
         members.log(0).matches("ready to serve").nth(1).map(drop)
@@ -244,7 +247,8 @@ fn member_that_was_down_does_not_undo_a_peer_url_update() {
     let mut members = Members::new(3, "")
         .detection(FailureDetection::Default)
         .started();
-    let (id, right) = (own_id(&members, 2), members.url(102));
+    let id = own_id(&members, 2);
+    let right = members.url(102);
     let update = |url: &str| format!("until MemberUpdate {{ID: {id}, peerURLs: ['{url}']}}");
     (members.session(2)).run(&update(&right.replace("127.0.0.1", "127.0.0.9")));
     members.stop(2);
@@ -263,7 +267,8 @@ fn members_that_all_move_at_once_find_each_other() {
         .detection(FailureDetection::Default)
         .started();
     for member in 0..3 {
-        let (id, moved) = (own_id(&members, member), members.url(110 + member));
+        let id = own_id(&members, member);
+        let moved = members.url(110 + member);
         (members.session(0)).run(&format!("MemberUpdate {{ID: {id}, peerURLs: ['{moved}']}}"));
     }
     (0..3).for_each(|member| members.session(member).run("get {key: a}"));

@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 /// Returns the value of a metric. `series` must include the labels exactly as `/metrics` prints
 /// them.
 fn value(members: &Members, member: u16, series: &str) -> Option<f64> {
-    let (page, start) = (members.curl(member, "/metrics", ""), format!("{series} "));
+    let page = members.curl(member, "/metrics", "");
+    let start = format!("{series} ");
     let found = page.lines().find_map(|line| line.strip_prefix(&start))?;
     Some(found.parse().unwrap())
 }
@@ -137,10 +138,8 @@ fn probes_list_their_checks_and_fail_on_an_alarm_unless_it_is_excluded() {
     };
     let others =
         "[+]serializable_read ok\n[+]linearizable_read ok\n[+]non_learner ok\n[+]peer_url ok\n";
-    let (healthy, missing) = (
-        r#"{"health":"true","reason":""}200"#,
-        "404 page not found\n404",
-    );
+    let healthy = r#"{"health":"true","reason":""}200"#;
+    let missing = "404 page not found\n404";
     shows(&[
         (
             "/readyz?verbose",

@@ -65,7 +65,8 @@ struct Model(BTreeMap<Vec<u8>, Vec<KeyValue>>);
 
 impl Model {
     fn write(&mut self, keys: &mut Keys, key: Vec<u8>, is_put: bool) {
-        let (versions, revision) = (self.0.entry(key.clone()).or_default(), keys.revision + 1);
+        let versions = self.0.entry(key.clone()).or_default();
+        let revision = keys.revision + 1;
         let live = versions.last().filter(|last| last.version > 0);
         let mut kv = KeyValue {
             key: key.into(),
@@ -137,7 +138,8 @@ fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interv
         range_end: interval.1.to_vec().into(),
         ..WatchCreate::default()
     }));
-    let (mut behind, mut events) = (LaggingPosition::from(start), Vec::new());
+    let mut behind = LaggingPosition::from(start);
+    let mut events = Vec::new();
     while behind.next <= keys.revision {
         let span = HistoryRead::new(Arc::clone(&watch), keys.clone(), behind);
         let (changes, next) = span.read(&mut WorkBudget(usize::MAX)).unwrap();
@@ -154,11 +156,13 @@ fn check_watch(keys: &Keys, model: &Model, random: &mut Random, interval: Interv
 #[test]
 fn lists_counts_and_watches_agree_with_a_plain_model() {
     for seed in 0..2 {
-        let (mut keys, mut model) = (Keys::default(), Model::default());
+        let mut keys = Keys::default();
+        let mut model = Model::default();
         let mut random = Random { seed, revision: 0 };
         for round in 0..30 {
             let view = (keys.clone(), keys.revision);
-            let (first, is_put) = (random.below(3000), round % 10 < 6);
+            let first = random.below(3000);
+            let is_put = round % 10 < 6;
             for number in first..first + random.below(1500) {
                 model.write(&mut keys, key(number), is_put);
             }
@@ -179,7 +183,8 @@ fn lists_counts_and_watches_agree_with_a_plain_model() {
                 } else {
                     Vec::new()
                 };
-                let (key, end) = (&key(first), &end);
+                let key = &key(first);
+                let end = &end;
                 check_list(&keys, &model, &mut random, Interval(key, end));
                 check_watch(&keys, &model, &mut random, Interval(key, end));
             }
@@ -207,7 +212,8 @@ fn a_reply_has_the_same_bytes_in_chunks_of_any_size() {
             let bytes_max = [10, 3000, 9000][random.below(3) as usize];
             vec![b'x'; random.below(bytes_max) as usize].into()
         });
-        let (version, lease) = (random.below(2), random.below(3) - 1);
+        let version = random.below(2);
+        let lease = random.below(3) - 1;
         let kv = KeyValue {
             key,
             value,
@@ -236,7 +242,8 @@ fn a_reply_has_the_same_bytes_in_chunks_of_any_size() {
             let field = Field::Many(11, "events");
             let mut reply =
                 Reply::of(format, &Empty {}).with_items(field, changes.clone(), AsEvent);
-            let (length, mut bytes) = (reply.bytes(), Vec::new());
+            let length = reply.bytes();
+            let mut bytes = Vec::new();
             while !reply.is_sent() {
                 let wanted = 1 + random.below(5000) as usize;
                 let due = wanted.min(reply.bytes());

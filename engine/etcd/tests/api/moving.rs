@@ -31,10 +31,8 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
         assert_eq!(part.remaining_bytes, remaining);
         remaining += part.blob.len() as u64;
     }
-    let (mut file, new): (Vec<u8>, _) = (
-        parts.into_iter().flat_map(|part| part.blob).collect(),
-        Members::new(3, "").detection(FailureDetection::Default),
-    );
+    let mut file: Vec<u8> = parts.into_iter().flat_map(|part| part.blob).collect();
+    let new = Members::new(3, "").detection(FailureDetection::Default);
     fs::write(new.path("sound"), &file).unwrap();
     file[50] ^= 1;
     fs::write(new.path("wrong"), &file).unwrap();
@@ -80,7 +78,8 @@ fn a_restore_keeps_the_keys_and_uses_no_revision_twice() {
 
 #[test]
 fn restores_of_a_backup_ahead_of_the_clock_get_distinct_revisions() {
-    let (saved, offset) = (3_000_000_000_000_000, 2_125_000_000_000_000);
+    let saved = 3_000_000_000_000_000;
+    let offset = 2_125_000_000_000_000;
     let [first, second] = [offset, offset + 4_000_000].map(|offset| {
         let mut store = Store::default();
         store.keys.revision = saved;
@@ -155,7 +154,8 @@ const FROZEN: &str = "put {key: z} => 15 corrupt cluster";
 
 #[test]
 fn import_that_freezes_its_source_loses_no_acknowledged_write() {
-    let (old, new) = (filled_cluster(), Members::new(1, ""));
+    let old = filled_cluster();
+    let new = Members::new(1, "");
     let writer = old.session(0);
     let (said, last) = thread::scope(|scope| {
         let put = move |number| writer.call(&format!("put {{key: c, value: {number}}}"));
@@ -181,7 +181,8 @@ fn stalling_relay(listener: TcpListener, port: u16) {
     let mut server = TcpStream::connect(("127.0.0.1", port)).unwrap();
     let [mut from, mut to] = [&server, &client].map(|one| one.try_clone().unwrap());
     thread::spawn(move || std::io::copy(&mut from, &mut to));
-    let (mut bytes, mut seen) = ([0; 4096], Vec::<u8>::new());
+    let mut bytes = [0; 4096];
+    let mut seen = Vec::<u8>::new();
     while let Ok(count @ 1..) = client.read(&mut bytes) {
         seen.extend(&bytes[..count]);
         if !seen.windows(5).any(|part| part == b"stall") {
@@ -192,7 +193,8 @@ fn stalling_relay(listener: TcpListener, port: u16) {
 
 #[test]
 fn failed_or_interrupted_transfer_disarms_only_its_own_alarm() {
-    let (old, target) = (filled_cluster(), Members::new(1, "").started());
+    let old = filled_cluster();
+    let target = Members::new(1, "").started();
     let mut source = old.session(0);
     source.run("put {key: a, value: stall} \n alarm {action: 1, memberID: 5, alarm: 1}");
     let export = |to: &str| {
@@ -202,7 +204,8 @@ fn failed_or_interrupted_transfer_disarms_only_its_own_alarm() {
     let is_thawed = "alarm {} => {alarms: [{memberID: 5}]}";
     for (number, signal) in [(1, Signal::INT), (2, Signal::TERM)] {
         let listener = TcpListener::bind(("127.0.0.1", target.port(number))).unwrap();
-        let (port, name) = (target.port(0), format!("export{number}"));
+        let port = target.port(0);
+        let name = format!("export{number}");
         thread::spawn(move || stalling_relay(listener, port));
         let words = export(&target.url(number));
         let mut process = old.spawn_tool(&name, &mut old.command(&old.program, &words));

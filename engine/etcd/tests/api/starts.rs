@@ -187,7 +187,8 @@ fn secured_cluster_accepts_only_certificates_of_the_current_ca() {
 #[test]
 fn expired_certificate_is_refused_without_blocking_a_ca_change() {
     let members = Members::new(1, "").secured().started();
-    let (strangers, mut files) = (Members::new(1, "").secured(), members.tls.clone());
+    let strangers = Members::new(1, "").secured();
+    let mut files = members.tls.clone();
     for path in [&mut files.cert, &mut files.key, &mut files.ca_file] {
         fs::copy(&*path, format!("{path}.old")).unwrap();
         *path += ".old";
@@ -220,7 +221,8 @@ fn expired_certificate_is_refused_without_blocking_a_ca_change() {
 fn sole_member_that_requires_certificates_locks_its_default_peer_port() {
     let mut members = Members::new(1, "").secured();
     // The engine's listener is overridden so that the test does not bind etcd's default peer port.
-    let (client, peer) = (members.url(0), members.port(100));
+    let client = members.url(0);
+    let peer = members.port(100);
     let words = format!(
         "--listen-client-urls {client} --cert-file cert.pem --key-file key.pem \
          --trusted-ca-file ca.pem --initial-advertise-peer-urls http://127.0.0.1:{peer} \

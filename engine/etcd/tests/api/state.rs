@@ -112,7 +112,8 @@ fn txn_key_scans_are_bounded() {
 
 #[test]
 fn r39_lagging_watch_gets_no_progress_notification() {
-    let (keys, mut watches) = (filled_store(3).keys, Watches::default());
+    let keys = filled_store(3).keys;
+    let mut watches = Watches::default();
     let (stream, _) = watches.open();
     watches
         .create(stream, message("{key: a, start_revision: 1}"), &keys)
@@ -133,13 +134,11 @@ fn r39_lagging_watch_gets_no_progress_notification() {
 
 #[test]
 fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
-    let (mut store, mut random) = (
-        filled_store(200),
-        Random {
-            seed: 3,
-            revision: 1,
-        },
-    );
+    let mut store = filled_store(200);
+    let mut random = Random {
+        seed: 3,
+        revision: 1,
+    };
     store.keys.compact(150);
     for _ in 0..30 {
         for _ in 0..20 {
@@ -150,7 +149,8 @@ fn repacking_moves_each_compacted_key_and_changes_nothing_else() {
             };
             let _ = store.apply(&command);
         }
-        let (before, mut next) = (store.clone(), Some(Vec::new()));
+        let before = store.clone();
+        let mut next = Some(Vec::new());
         while let Some(from) = next {
             next = store.keys.repack(&from, 2000);
         }

@@ -178,7 +178,8 @@ fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
         assert_eq!(key.permissions().mode() & 0o777, 0o600);
     }
 
-    let (mut expired, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let mut expired = CertificateParams::default();
+    let key = KeyPair::generate().unwrap();
     expired.not_after = date_time_ymd(2001, 1, 1);
     let expired = expired.self_signed(&key).unwrap().pem();
     fs::write(&paths[1], &expired).unwrap();
@@ -199,7 +200,8 @@ fn configured_certificates_override_self_signed_ones() {
 #[test]
 fn a_revoked_certificate_is_refused_despite_session_resumption_or_a_damaged_crl() {
     let mut members = Members::new(1, "").secured();
-    let (http, metrics) = (members.url(1), members.url(2));
+    let http = members.url(1);
+    let metrics = members.url(2);
     members.flags += &format!(" --listen-client-http-urls {http} --listen-metrics-urls {metrics}");
     let authority = Authority::of(&members);
     for side in ["client", "peer"] {
@@ -237,7 +239,8 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
     let flags = "--client-cert-allowed-hostname friend.example,127.0.0.1";
     let members = Members::new(1, flags).secured();
     let authority = Authority::of(&members);
-    let (members, strangers) = (members.started(), Members::new(1, "").secured());
+    let members = members.started();
+    let strangers = Members::new(1, "").secured();
     let sign = |name, edit| authority.sign(name, 2, "friend.example", edit);
     visit(members.port(0), &client(&sign("friend", |_| {}))).unwrap();
     let trusting = |files: Files| Files {

@@ -12,7 +12,8 @@ const INVALID: &str = "16 invalid auth token";
 #[test]
 fn simple_token_is_valid_on_all_members_until_its_password_or_user_is_removed() {
     let mut members = start_with_auth(Members::new(3, "").detection(FailureDetection::Default));
-    let (mut root, first) = (root(&members, 0), ann(&members, 0));
+    let mut root = root(&members, 0);
+    let first = ann(&members, 0);
     let with_token = |members: &Members, member| {
         let mut session = members.session(member);
         session.client.metadata = first.client.metadata.clone();

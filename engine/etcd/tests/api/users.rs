@@ -64,7 +64,8 @@ fn a_reversed_range_needs_permission_only_for_its_first_key() {
 #[test]
 fn only_public_rpcs_work_without_a_login() {
     let members = with_auth(1, "");
-    let (nobody, ann) = (members.session(0), ann(&members, 0));
+    let nobody = members.session(0);
+    let ann = ann(&members, 0);
     let for_root = "KV/Compact Cluster/MemberAdd Cluster/MemberPromote Cluster/MemberRemove \
         Cluster/MemberUpdate Maintenance/Defragment Maintenance/Hash Maintenance/HashKV \
         Maintenance/MoveLeader Maintenance/Snapshot quorate.Quorate/Upgrade Auth/AuthEnable \
@@ -191,7 +192,8 @@ fn roles_together_cover_an_interval_and_an_empty_permission_is_refused() {
 #[test]
 fn lock_waiter_that_loses_permission_leaves_the_queue() {
     let members = with_auth(1, "");
-    let (mut root, ann) = (root(&members, 0), ann(&members, 0));
+    let mut root = root(&members, 0);
+    let ann = ann(&members, 0);
     root.run("lock {name: alock}");
     let waiting = std::thread::spawn(move || ann.call("lock {name: alock}").unwrap_err());
     root.run(
@@ -243,7 +245,8 @@ fn lock_checks_permission_for_its_whole_prefix_before_writing() {
 #[test]
 fn permissions_of_many_roles_combine_unless_one_key_is_uncovered() {
     let members = with_auth(1, "");
-    let (mut root, mut ann) = (root(&members, 0), ann(&members, 0));
+    let mut root = root(&members, 0);
+    let mut ann = ann(&members, 0);
     root.run("grant {ID: 2, TTL: 600}");
     for number in 10..40 {
         let keys = format!("key: k{number}, end: k{}", number + 1);

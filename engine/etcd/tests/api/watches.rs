@@ -82,7 +82,8 @@ fn r34_r38_events_have_no_gap_and_progress_follows_them() {
     writer.fill(300, 4000);
     let writing = std::thread::spawn(move || writer.fill(700, 4000));
     watcher.run("watch {key: a, end: z, start_revision: 2}");
-    let (mut seen, mut confirmed) = (1, 0);
+    let mut seen = 1;
+    let mut confirmed = 0;
     while confirmed < 1001 {
         let response = watcher.response().unwrap();
         if response.events.is_empty() {
@@ -127,7 +128,8 @@ fn r43_stalled_watch_gets_all_events_or_a_compaction_error() {
         .for_each(|session| session.run("watch {key: a, end: z}"));
     sessions[0].fill(1500, 8000);
     for (session, compacted) in sessions.iter_mut().zip([0, 1501]) {
-        let (mut seen, mut ended) = (1, 0);
+        let mut seen = 1;
+        let mut ended = 0;
         while seen < 1501 && ended == 0 {
             let response = session.response().unwrap();
             ended = response.compact_revision;

@@ -29,7 +29,9 @@ pub fn text(text: &str) -> Vec<u8> {
 /// Encodes the header block of a gRPC request. `method` has the form `KV/Put`, with an optional
 /// package, and `authority` is an already encoded HPACK field.
 pub fn headers(method: &str, authority: &[u8]) -> Vec<u8> {
-    let (post_and_http, path, content_type) = ([0x83, 0x86], [0x04], [0x0f, 0x10]);
+    let post_and_http = [0x83, 0x86];
+    let path = [0x04];
+    let content_type = [0x0f, 0x10];
     let package = if method.contains('.') {
         ""
     } else {

@@ -108,7 +108,8 @@ impl Members {
 
     /// Creates a new CA and a certificate signed by it, in `ca.pem`, `cert.pem` and `key.pem`.
     pub fn write_certificates(&self) {
-        let (mut own, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+        let mut own = CertificateParams::default();
+        let key = KeyPair::generate().unwrap();
         own.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         own.distinguished_name.push(DnType::CommonName, "authority");
         let authority = CertifiedIssuer::self_signed(own, KeyPair::generate().unwrap()).unwrap();
@@ -408,10 +409,8 @@ impl Members {
 
     /// Replaces the voter set, as `quorate quorum reassign` does.
     pub fn reassign(&self, voters: &[u16]) {
-        let (peer, ids) = (
-            [("127.0.0.1".to_owned(), self.port(100 + voters[0]))],
-            Vec::from_iter(voters.iter().copied().map(id)),
-        );
+        let peer = [("127.0.0.1".to_owned(), self.port(100 + voters[0]))];
+        let ids = Vec::from_iter(voters.iter().copied().map(id));
         self.wait_for("the reassignment", || {
             block_on(async {
                 quorate_client::Client::connect(&peer, ListenerKind::Controller)

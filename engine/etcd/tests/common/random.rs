@@ -65,10 +65,8 @@ impl Random {
             min_create_revision,
             max_create_revision,
         ] = [3, 9, 9, 9, 9].map(|count| self.seldom(count, Self::past));
-        let (sort_order, sort_target) = (
-            self.below(61) as i32 / 20,
-            self.seldom(2, |own| own.below(5) as i32),
-        );
+        let sort_order = self.below(61) as i32 / 20;
+        let sort_target = self.seldom(2, |own| own.below(5) as i32);
         // etcd applies the limit before sorting if a request has a sort target but no sort order.
         let limit =
             self.seldom(2, |own| own.below(5) - 1) * i64::from(sort_order != 0 || sort_target == 0);

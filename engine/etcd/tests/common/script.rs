@@ -122,7 +122,8 @@ impl Session {
     /// Sends one request, and collects all responses until the stream ends.
     pub fn download<R: Message>(&self, method: &str, request: &impl Message) -> Result<Vec<R>> {
         block_on(async {
-            let (mut stream, mut all) = (self.client.open(method).await?, Vec::new());
+            let mut stream = self.client.open(method).await?;
+            let mut all = Vec::new();
             stream.send(request, true);
             while let Some(response) = stream.next().await? {
                 all.push(response);

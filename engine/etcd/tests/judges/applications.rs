@@ -155,7 +155,8 @@ fn patroni_keeps_one_primary() {
         if has_users(&members) {
             enable_auth(&members);
         }
-        let (home, base) = (tempfile::tempdir().unwrap(), members.port(10));
+        let home = tempfile::tempdir().unwrap();
+        let base = members.port(10);
         let is = |number: u16, role: &str| {
             let url = format!("http://127.0.0.1:{}/{role}", base + number);
             output(std::process::Command::new("curl").args(["-sf", "--noproxy", "*", &url])).is_ok()

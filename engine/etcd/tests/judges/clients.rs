@@ -55,7 +55,8 @@ fn mutex_election_and_stm_recipes_lose_no_increment() {
 
 #[test]
 fn store_is_imported_under_writes_and_exported_again() {
-    let (old, ours) = (real_etcd().started(), Members::new(1, ""));
+    let old = real_etcd().started();
+    let ours = Members::new(1, "");
     let mut source = old.session(0);
     source.fill(500, 100);
     let mut import = ours.spawn_tool(
@@ -80,7 +81,8 @@ fn store_is_imported_under_writes_and_exported_again() {
     let mut new = real_etcd().started();
     new.session(0).run("puts a \n del {key: a}");
     etcdctl(&new, "snapshot save empty.db");
-    let (peer, revision) = (new.url(100), after["header"]["revision"].as_str().unwrap());
+    let peer = new.url(100);
+    let revision = after["header"]["revision"].as_str().unwrap();
     let words = format!(
         "snapshot restore empty.db --bump-revision {revision} --mark-compacted --data-dir raised \
          --name m0 --initial-cluster m0={peer} --initial-advertise-peer-urls {peer}"

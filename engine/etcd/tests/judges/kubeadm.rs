@@ -60,7 +60,8 @@ impl Kubeadm {
     }
 
     fn join(&mut self, member: u16) {
-        let (name, url) = (format!("m{member}"), self.peer_url(member));
+        let name = format!("m{member}");
+        let url = self.peer_url(member);
         let listed = self.members.wait_for("the new learner", || {
             let listed = self.listed_by("member list")?;
             match self.id_in(&listed, member) {
@@ -153,7 +154,8 @@ fn a_cluster_grows_shrinks_and_takes_its_reset_members_back_without_losing_an_ob
     // Read the store directly too, because the API server's cache could hide a lost object.
     let prefix = "/registry/configmaps/default/";
     let stored = cluster.etcdctl(&format!("get --keys-only --prefix {prefix}"));
-    let (stored, listed) = (stored.unwrap(), kubernetes.run("get configmaps -o name"));
+    let stored = stored.unwrap();
+    let listed = kubernetes.run("get configmaps -o name");
     let listed = listed.unwrap();
     for name in acknowledged {
         assert!(stored.contains(&format!("{prefix}{name}\n")), "{name}");

@@ -17,7 +17,8 @@ pub struct Kubernetes {
 impl Kubernetes {
     /// Starts a kube-apiserver on `members.port(10)`, and waits until it serves requests.
     pub fn start(members: &Members) -> Self {
-        let (port, tls) = (members.port(10), &members.tls);
+        let port = members.port(10);
+        let tls = &members.tls;
         let key = rcgen::KeyPair::generate().unwrap().serialize_pem();
         fs::write(members.path("sign.pem"), key).unwrap();
         fs::write(members.path("tokens"), "secret,tester,1,system:masters\n").unwrap();

@@ -75,10 +75,8 @@ fn queries_of_each_member() -> Vec<String> {
             .map(|what| format!("sum by (instance) (grpc_server_{what}_total{{{labels}}})"));
         format!("{started} - {ended}")
     };
-    let (size, quota) = (
-        "etcd_mvcc_db_total_size_in_bytes",
-        "etcd_server_quota_backend_bytes",
-    );
+    let size = "etcd_mvcc_db_total_size_in_bytes";
+    let quota = "etcd_server_quota_backend_bytes";
     let unary = r#"grpc_type="unary",grpc_method!="Defragment""#;
     let mut all = vec![
         "up == 1".to_owned(),
@@ -129,10 +127,8 @@ fn prometheus_scrapes_all_metrics_and_detects_a_slow_disk_and_a_dead_member() {
     // Creating the disk must not disturb a test that needs the whole machine.
     let _machine = MachineLock::acquire().unwrap();
     let disk = slow_disk();
-    let (members, slow_dir) = (
-        Members::new(3, "").detection(FailureDetection::Default),
-        disk.path().join("data"),
-    );
+    let members = Members::new(3, "").detection(FailureDetection::Default);
+    let slow_dir = disk.path().join("data");
     fs::create_dir(&slow_dir).unwrap();
     std::os::unix::fs::symlink(slow_dir, members.path("m2.etcd")).unwrap();
     let prometheus = Prometheus::start(&members);

@@ -62,7 +62,8 @@ pub fn contents(members: &Members) -> Vec<String> {
          ttl {ID: -2, keys: true} => {grantedTTL: 900, keys: [f]}
          watch {key: a, end: z, start_revision: 159, prev_kv: true}",
     );
-    let (mut all, mut events) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut events = Vec::new();
     while events.len() < 15 {
         events.extend(session.response().unwrap().events);
     }
@@ -94,7 +95,8 @@ pub fn etcdutl_restore(members: &Members, member: u16, file: &str, more: &str) {
 
 #[test]
 fn a_snapshot_of_etcd_keeps_history_leases_and_users() {
-    let (old, mut new) = (real_etcd().started(), Members::new(1, ""));
+    let old = real_etcd().started();
+    let mut new = Members::new(1, "");
     fill(&old);
     etcdctl(&old, &format!("{ROOT} snapshot save {}", new.path("file")));
     let said = new.run("restore file --data-dir m0.etcd").unwrap();
@@ -105,7 +107,8 @@ fn a_snapshot_of_etcd_keeps_history_leases_and_users() {
 
 #[test]
 fn etcd_restores_our_snapshot_and_keeps_serving() {
-    let (old, mut new) = (Members::new(1, "").started(), real_etcd());
+    let old = Members::new(1, "").started();
+    let mut new = real_etcd();
     fill(&old);
     etcdctl(&old, &format!("{ROOT} snapshot save {}", new.path("file")));
     let status = output(&mut new.command(&built("etcdutl"), "snapshot status file -w json"));
@@ -127,7 +130,9 @@ fn etcd_restores_our_snapshot_and_keeps_serving() {
 
 #[test]
 fn bumped_revision_without_a_key_survives_migration_back_to_etcd() {
-    let (old, ours, new) = (real_etcd().started(), Members::new(1, ""), real_etcd());
+    let old = real_etcd().started();
+    let ours = Members::new(1, "");
+    let new = real_etcd();
     old.session(0).run("puts a a");
     etcdctl(&old, &format!("snapshot save {}", ours.path("file")));
     etcdutl_restore(&ours, 0, "file", "--bump-revision 1000 --mark-compacted");
@@ -147,7 +152,8 @@ fn bumped_revision_without_a_key_survives_migration_back_to_etcd() {
 fn an_import_keeps_users_unless_they_change_or_are_dropped() {
     let mut old = real_etcd();
     old.flags += " --auth-token-ttl=1";
-    let (old, mut new) = (old.started(), Members::new(1, ""));
+    let old = old.started();
+    let mut new = Members::new(1, "");
     for words in ["put a 1", "user add root:secret", "auth enable"] {
         etcdctl(&old, words);
     }
@@ -195,10 +201,12 @@ fn etcd_does_not_start_on_our_directory() {
 #[test]
 fn kubernetes_migrates_from_etcd_and_back_under_writes_without_loss() {
     let mut members = real_etcd().started();
-    let (kubernetes, url) = (Arc::new(Kubernetes::start(&members)), members.url(0));
+    let kubernetes = Arc::new(Kubernetes::start(&members));
+    let url = members.url(0);
     let created = Arc::new(Mutex::new(Vec::new()));
     // The writer holds only weak references, so it also exits if the test panics.
-    let (client, list) = (Arc::downgrade(&kubernetes), Arc::downgrade(&created));
+    let client = Arc::downgrade(&kubernetes);
+    let list = Arc::downgrade(&created);
     let writer = thread::spawn(move || {
         (0..).try_for_each(|number| {
             let words = format!("create configmap c{number} -o name --request-timeout=5s");

@@ -35,10 +35,8 @@ fn serves(members: &Members, member: u16) -> bool {
 
 #[test]
 fn three_members_restored_by_etcdutl_keep_its_store_and_membership() {
-    let (old, mut new) = (
-        real_etcd().started(),
-        Members::new(3, "").detection(FailureDetection::Default),
-    );
+    let old = real_etcd().started();
+    let mut new = Members::new(3, "").detection(FailureDetection::Default);
     fill(&old);
     etcdctl(&old, "--user root:secret snapshot save file");
     (0..3).for_each(|member| etcdutl_restore(&new, member, &old.path("file"), ""));
@@ -216,7 +214,8 @@ fn started_on(files: &[Option<&String>]) -> Members {
 #[test]
 fn empty_or_differently_restored_member_forms_no_majority() {
     let (_old, [one, two]) = snapshots();
-    let (one, two) = (Some(&one), Some(&two));
+    let one = Some(&one);
+    let two = Some(&two);
     let clusters = [&[one, None][..], &[one, None, None], &[one, two]].map(started_on);
     for members in &clusters {
         members

@@ -12,13 +12,11 @@ use std::process::{Command, Stdio};
 const SHOWN: [&str; 3] = ["committed requests", ": linearizable ", "call: "];
 
 fn passes(kind: &str) {
-    let (program, mut members) = (
-        built("robustness"),
-        Members::new(3, "")
-            .detection(FailureDetection::Default)
-            .relayed()
-            .started(),
-    );
+    let program = built("robustness");
+    let mut members = Members::new(3, "")
+        .detection(FailureDetection::Default)
+        .relayed()
+        .started();
     let words = format!(
         "{kind} {} m0.etcd/member/wal/__cluster_metadata-0",
         members.urls()

@@ -33,7 +33,9 @@ struct Judged {
 }
 
 fn verdicts([leaf, intermediate, root]: [Vec<u8>; 3]) -> [Result<(), rustls::Error>; 2] {
-    let (leaf, above, now) = (leaf.into(), [intermediate.into()], UnixTime::now());
+    let leaf = leaf.into();
+    let above = [intermediate.into()];
+    let now = UnixTime::now();
     let trusted = vec![CertificateDer::from(root)];
     let of_clients =
         client_chain_verifier(trusted.clone(), CertificateRules::default(), true).unwrap();
@@ -49,7 +51,9 @@ fn verdicts([leaf, intermediate, root]: [Vec<u8>; 3]) -> [Result<(), rustls::Err
 
 #[test]
 fn certificate_chain_verdicts_match_go_except_for_listed_refusals() {
-    let (mut differences, mut accepted, mut forged) = (Vec::new(), 0, 0);
+    let mut differences = Vec::new();
+    let mut accepted = 0;
+    let mut forged = 0;
     for line in output(&mut Command::new(built("chains"))).unwrap().lines() {
         let judged: Judged = serde_json::from_str(line).unwrap();
         let mut chain = judged

@@ -59,7 +59,8 @@ impl Operator {
             (self.list(other).len() == 3).then_some(())
         });
         self.call(other, &addition).unwrap_err();
-        let (new_id, roles) = (self.list(other)[0][0].clone(), self.roles(other));
+        let new_id = self.list(other)[0][0].clone();
+        let roles = self.roles(other);
         // etcd checks a new member against the local list of whichever member it asks.
         self.list(3 - member - other);
         self.members.start(member);
@@ -83,22 +84,21 @@ fn observations(program: &str) -> Vec<String> {
         members: members.started(),
     };
     "--initial-cluster-state=existing".clone_into(&mut operator.members.flags);
-    let (mut random, mut seen) = (
-        Random {
-            seed: 7,
-            revision: 0,
-        },
-        Vec::new(),
-    );
+    let mut random = Random {
+        seed: 7,
+        revision: 0,
+    };
+    let mut seen = Vec::new();
     let mut member = 0;
     for step in 0..5 {
         // The fault hits another member than the last one, whose vote is therefore needed.
         member = (member + 1 + random.below(2) as u16) % 3;
         let other = (member + 1) % 3;
         let is_paused = step == 2;
-        match is_paused {
-            true => operator.members.pause(member),
-            false => operator.members.kill(member),
+        if is_paused {
+            operator.members.pause(member);
+        } else {
+            operator.members.kill(member);
         }
         let put = format!("put key{step} value");
         operator

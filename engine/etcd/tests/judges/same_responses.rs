@@ -16,7 +16,8 @@ struct Pair {
 
 impl Pair {
     fn compare<R: Message>(&mut self, method: &str, path: &str, request: &impl Message) {
-        let (is_json, text) = (self.random.below(15) == 0, in_json(request).to_string());
+        let is_json = self.random.below(15) == 0;
+        let text = in_json(request).to_string();
         let [real, ours] = self.sides.each_ref().map(|(members, session)| {
             let mut response = if is_json {
                 let both = members.curl(0, &format!("/v3/{path}"), &text);
@@ -44,7 +45,8 @@ impl Pair {
     /// Compares the responses to one random read and one random write. `may_compact` must be false
     /// while a watch is open, because etcd's result would then depend on timing.
     fn step(&mut self, may_compact: bool) {
-        let (command, range) = (self.random.command(), self.random.range());
+        let command = self.random.command();
+        let range = self.random.range();
         self.compare::<RangeResponse>("KV/Range", "kv/range", &range);
         command
             .put

@@ -93,10 +93,8 @@ impl Pair {
             "key: \"\\0\", end: a/",
             "key: d, end: a",
         ]);
-        let (access, password) = (
-            self.pick(&["READ", "WRITE", "READWRITE", "READWRITE"]),
-            self.pick(&["p", "q"]),
-        );
+        let access = self.pick(&["READ", "WRITE", "READWRITE", "READWRITE"]);
+        let password = self.pick(&["p", "q"]);
         let line = match self.random.below(30) {
             0..3 => format!("UserAdd {{Name: {user}, password: p}}"),
             3 => format!("UserDelete {{Name: {}}}", self.pick(&["bob", "root"])),
@@ -131,7 +129,8 @@ impl Pair {
     /// Compares the responses to random key and lease requests. Malformed requests are skipped,
     /// because etcd validates a request before it checks permissions.
     fn use_keys(&mut self, caller: usize) {
-        let (command, range) = (self.random.command(), self.random.range());
+        let command = self.random.command();
+        let range = self.random.range();
         let is_sound = |op| check(op, 128).is_ok() && !has_empty_interval(op);
         if is_sound(Op::Range(&range)) {
             self.request::<RangeResponse>(caller, "KV/Range", &range);
@@ -151,10 +150,8 @@ impl Pair {
         } else if let Some(compact) = command.compact {
             self.request::<Done>(caller, "KV/Compact", &compact);
         }
-        let (id, method) = (
-            self.random.below(2) + 1,
-            self.pick(&["LeaseTimeToLive", "LeaseKeepAlive", "LeaseLeases"]),
-        );
+        let id = self.random.below(2) + 1;
+        let method = self.pick(&["LeaseTimeToLive", "LeaseKeepAlive", "LeaseLeases"]);
         self.request::<Done>(
             caller,
             &format!("Lease/{method}"),

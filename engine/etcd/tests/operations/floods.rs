@@ -42,15 +42,11 @@ fn open(session: &Session, count: usize, method: &str, request: &impl Message) -
 #[test]
 fn unread_ranges_and_watches_take_bounded_memory_and_stop_no_other_client() {
     let members = Members::new(1, "").started();
-    let (honest, all) = (
-        members.session(0),
-        message::<RangeRequest>("{key: a, end: z}"),
-    );
+    let honest = members.session(0);
+    let all = message::<RangeRequest>("{key: a, end: z}");
     honest.fill(30, 1 << 20);
-    let (before, watch) = (
-        peak_mib(&members),
-        message::<WatchRequest>("{create_request: {key: a, end: z, start_revision: 1}}"),
-    );
+    let before = peak_mib(&members);
+    let watch = message::<WatchRequest>("{create_request: {key: a, end: z, start_revision: 1}}");
     // The responses to these clients total 70 GiB.
     let greedy = [0; 12].map(|member| members.session(member));
     let _unread = greedy.map(|one| {
@@ -89,10 +85,8 @@ fn hits(members: &Members, limit: &str) -> u64 {
 fn a_flood_of_streams_is_refused_stops_no_other_call_and_leaves_nothing_behind() {
     let members = Members::new(1, "").started();
     let mut frames = Frames::connect(members.port(0)).unwrap();
-    let (watch, count) = (
-        message::<WatchRequest>("{create_request: {key: a}}"),
-        66_000,
-    );
+    let watch = message::<WatchRequest>("{create_request: {key: a}}");
+    let count = 66_000;
     for stream in (1..).step_by(2).take(count) {
         frames.open(stream, "Watch/Watch");
         frames.send(&data(stream, 0, &watch));
@@ -121,7 +115,8 @@ fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
     let members = Members::new(1, "").started();
     let writer = members.session(0);
     writer.fill(600, 2000);
-    let (mut frames, mut streams) = (Frames::connect(members.port(0)).unwrap(), (1..).step_by(2));
+    let mut frames = Frames::connect(members.port(0)).unwrap();
+    let mut streams = (1..).step_by(2);
     let all = message::<RangeRequest>("{key: a, end: z}");
     let watch = message::<WatchRequest>("{create_request: {key: a, end: z}}");
     for (count, method, request) in [
@@ -156,10 +151,8 @@ fn no_kind_of_unread_stream_blocks_another_call_of_its_connection() {
 #[test]
 fn unread_leader_and_lease_key_responses_do_not_copy_their_data() {
     let members = Members::new(1, "").started();
-    let (mut writer, mut frames) = (
-        members.session(0),
-        Frames::connect(members.port(0)).unwrap(),
-    );
+    let mut writer = members.session(0);
+    let mut frames = Frames::connect(members.port(0)).unwrap();
     writer.run("grant {ID: 1, TTL: 600}");
     let put = PutRequest {
         key: [&b"e/"[..], &[b'k'; 500_000]].concat().into(),
@@ -192,10 +185,8 @@ fn unread_leader_and_lease_key_responses_do_not_copy_their_data() {
 #[test]
 fn small_paginated_range_is_not_starved_by_larger_ranges() {
     let members = Members::new(1, "").started();
-    let (writer, mut frames) = (
-        members.session(0),
-        Frames::connect(members.port(0)).unwrap(),
-    );
+    let writer = members.session(0);
+    let mut frames = Frames::connect(members.port(0)).unwrap();
     for part in 0..200 {
         let put = |number| {
             let key = format!("k{part}.{number}").into();
@@ -213,10 +204,8 @@ fn small_paginated_range_is_not_starved_by_larger_ranges() {
         writer.download::<Done>("KV/Txn", &txn).unwrap();
     }
     // Each result list takes 400 KB. The client keeps reading slowly, so no call is evicted.
-    let (all, streams) = (
-        message::<RangeRequest>("{key: a, end: z}"),
-        (1..400).step_by(2),
-    );
+    let all = message::<RangeRequest>("{key: a, end: z}");
+    let streams = (1..400).step_by(2);
     for stream in streams.clone() {
         frames.open(stream, "KV/Range");
         frames.send(&data(stream, END_STREAM, &all));
@@ -224,7 +213,8 @@ fn small_paginated_range_is_not_starved_by_larger_ranges() {
     frames.open(401, "KV/Range");
     let page = message::<RangeRequest>("{key: a, end: z, limit: 1000}");
     frames.send(&data(401, END_STREAM, &page));
-    let (mut socket, is_done) = (frames.0.try_clone().unwrap(), AtomicBool::new(false));
+    let mut socket = frames.0.try_clone().unwrap();
+    let is_done = AtomicBool::new(false);
     let is_served = std::thread::scope(|scope| {
         scope.spawn(|| {
             let grant = |stream| frame(WINDOW_UPDATE, 0, stream, &1_u32.to_be_bytes());
@@ -248,10 +238,8 @@ fn small_paginated_range_is_not_starved_by_larger_ranges() {
 #[test]
 fn watch_stream_ends_when_too_many_unread_events_are_compacted() {
     let members = Members::new(1, "").started();
-    let (mut writer, mut frames) = (
-        members.session(0),
-        Frames::connect(members.port(0)).unwrap(),
-    );
+    let mut writer = members.session(0);
+    let mut frames = Frames::connect(members.port(0)).unwrap();
     writer.fill(3, 1 << 20);
     let watch = message::<WatchRequest>("{create_request: {key: a, end: z, start_revision: 2}}");
     for stream in (1..).step_by(2).take(200) {
@@ -280,7 +268,8 @@ fn member_keeps_only_one_store_in_memory_while_loading_a_snapshot() {
         let target = &other["header"]["member_id"];
         (members.session(0)).run(&format!("move {{targetID: {target}}}"));
     }
-    let (mut writer, mut away) = (members.session(1), members.session(0));
+    let mut writer = members.session(1);
+    let mut away = members.session(0);
     writer.fill(2000, 100_000);
     away.run("until get {key: k01999, keys_only: true} => {count: 1}");
     members.cut_off(0);
@@ -324,7 +313,8 @@ fn member_keeps_only_one_store_in_memory_while_loading_a_snapshot() {
 #[test]
 fn incomplete_requests_use_bounded_memory_and_time_out() {
     let members = Members::new(1, "").started();
-    let (session, before) = (members.session(0), peak_mib(&members));
+    let session = members.session(0);
+    let before = peak_mib(&members);
     let half = bytes::Bytes::from([&[0, 0, 32, 0, 0][..], &vec![0; 1 << 20]].concat());
     let mut streams: Vec<_> = (0..800)
         .map(|_| block_on(session.client.open("KV/Put")).unwrap())

@@ -52,7 +52,8 @@ fn switch(
     round: usize,
     connect: fn(&Members, u16) -> Session,
 ) -> Vec<String> {
-    let (writer, is_done) = (connect(members, (member + 1) % 3), AtomicBool::new(false));
+    let writer = connect(members, (member + 1) % 3);
+    let is_done = AtomicBool::new(false);
     thread::scope(|scope| {
         let is_done = &is_done;
         let load = scope.spawn(move || {
@@ -81,12 +82,11 @@ fn switch(
 fn cluster_upgrades_under_load_adopts_its_cluster_token_and_downgrades() {
     let flags = "--initial-cluster-token=ours \
                  --quorate metadata.log.max.record.bytes.between.snapshots=65536";
-    let (old, mut members) = (
-        older_release(),
-        Members::new(3, flags).detection(FailureDetection::Default),
-    );
+    let old = older_release();
+    let mut members = Members::new(3, flags).detection(FailureDetection::Default);
     members.program.clone_from(&old);
-    let (mut members, mut keys) = (members.started(), Vec::new());
+    let mut members = members.started();
+    let mut keys = Vec::new();
     for (round, program) in [PROGRAM, &old]
         .into_iter()
         .flat_map(|one| [one; 3])
@@ -130,7 +130,8 @@ pub fn secured_upgrade_and_downgrade(commit: &str) {
         .detection(FailureDetection::Default)
         .secured();
     members.program.clone_from(&old);
-    let (mut members, mut keys) = (members.started(), Vec::new());
+    let mut members = members.started();
+    let mut keys = Vec::new();
     members.session(0).run(
         "UserAdd {Name: root, password: secret}
          UserGrantRole {user: root, role: root}
@@ -174,7 +175,8 @@ fn both_releases_save_the_same_bytes_and_count_the_same_quota() {
     };
     for _ in 0..15 {
         for _ in 0..60 {
-            let (command, writer) = (random.command(), &sessions[0]);
+            let command = random.command();
+            let writer = &sessions[0];
             let done = match &command {
                 Change { put: Some(put), .. } => writer.download::<Done>("KV/Put", put),
                 Change { txn: Some(txn), .. } => writer.download("KV/Txn", &**txn),
@@ -294,7 +296,8 @@ fn a_new_member_joins_a_leader_of_the_older_release() {
 
 #[test]
 fn restored_member_keeps_its_revision_after_a_downgrade() {
-    let (old, mut new) = (mixed_version_cluster(""), Members::new(1, ""));
+    let old = mixed_version_cluster("");
+    let mut new = Members::new(1, "");
     old.session(0).run("put {key: a, value: b}");
     let parts = old
         .session(1)

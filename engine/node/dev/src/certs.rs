@@ -73,7 +73,8 @@ impl Authority {
         let mut authority = parameters(CA_NAME, now_s, CA_DAYS);
         authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         authority.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let (path, key_path) = (dir.join(CA_FILE), dir.join(CA_KEY_FILE));
+        let path = dir.join(CA_FILE);
+        let key_path = dir.join(CA_KEY_FILE);
         let (pem, key) = if key_path.exists() {
             let read = |path: &Path| fs::read_to_string(path).map_err(DevError::io("read", path));
             let key = KeyPair::from_pem(&read(&key_path)?).map_err(generation_error(dir))?;

@@ -72,9 +72,10 @@ impl Plan {
     pub(super) fn properties(&self, id: NodeId) -> Result<String, DevError> {
         let admin_port = self.client_port(id) + ADMIN_PORTS;
         let rest = self.properties_without_admin(id)?;
-        let secured = match self.is_secure {
-            true => secure::properties(&self.dir),
-            false => String::new(),
+        let secured = if self.is_secure {
+            secure::properties(&self.dir)
+        } else {
+            String::new()
         };
         Ok(format!(
             "{rest}admin.listener=127.0.0.1:{admin_port}\n{secured}"

@@ -29,10 +29,11 @@ pub(super) fn client_file(dir: &Path) -> PathBuf {
 /// Loads the client security settings of the quorum in `dir`, defaulting to plaintext.
 pub(super) fn security(dir: &Path) -> Result<ClientSecurity, DevError> {
     let path = client_file(dir);
-    match path.exists() {
-        true => ClientSecurity::from_file(&path)
-            .map_err(|error| DevError::io("use", path)(std::io::Error::other(error))),
-        false => Ok(ClientSecurity::default()),
+    if path.exists() {
+        ClientSecurity::from_file(&path)
+            .map_err(|error| DevError::io("use", path)(std::io::Error::other(error)))
+    } else {
+        Ok(ClientSecurity::default())
     }
 }
 

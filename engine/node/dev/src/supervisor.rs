@@ -186,7 +186,8 @@ impl Supervisor {
     fn sync_voter_processes(&mut self) -> Result<(), DevError> {
         let known: Vec<NodeId> = self.rows.iter().map(|row| row.id).collect();
         if let Some(plan) = layout::added_voter(&self.dir, &known)? {
-            let (id, added) = (plan.id, row(&plan));
+            let id = plan.id;
+            let added = row(&plan);
             let process = VoterProcess::start(&self.program, plan, self.logging)?;
             self.voters.push(process);
             self.rows.push(added);

@@ -24,7 +24,8 @@ pub(super) fn join_errors(messages: &[String]) -> String {
 /// Splits `message` into one or more sentences. A period within a quoted name ends no sentence.
 fn sentences(message: &str) -> Vec<&str> {
     let mut found = Vec::new();
-    let (mut start, mut is_quoted) = (0, false);
+    let mut start = 0;
+    let mut is_quoted = false;
     for (at, letter) in message.char_indices() {
         if letter == '"' && !message[..at].ends_with('\\') {
             is_quoted = !is_quoted;

@@ -261,7 +261,8 @@ fn print_offsets(mut channel: Receiver<Commits>) -> Option<(Offset, io::Error)> 
 
 fn send_lines(input: impl Read, chunks: &Sender<Chunk>) {
     let mut input = BufReader::with_capacity(64 << 10, input);
-    let (mut chunk, mut has_warned) = (Vec::new(), false);
+    let mut chunk = Vec::new();
+    let mut has_warned = false;
     for number in 1u64.. {
         let line = match next_line(&mut input) {
             Ok(Some(line)) => line,

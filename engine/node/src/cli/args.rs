@@ -385,9 +385,10 @@ fn cluster_id(text: &str) -> Result<String, &'static str> {
     let mut program = <Cli as clap::CommandFactory>::command();
     program.build();
     let format = program.find_subcommand("format");
-    match format.is_some_and(|format| format.get_arguments().any(is_named)) {
-        true => Err("this is an option, so the id is missing"),
-        false => Ok(text.to_owned()),
+    if format.is_some_and(|format| format.get_arguments().any(is_named)) {
+        Err("this is an option, so the id is missing")
+    } else {
+        Ok(text.to_owned())
     }
 }
 

@@ -23,7 +23,8 @@ pub(super) fn run(args: CheckpointArgs) -> Result<(), CliError> {
     if is_log_folder(&args.to) {
         let why = "a node keeps its log there, and would mistake the file for its own snapshot. \
                    Choose another directory with --to";
-        let (dir, source) = (args.to, io::Error::other(why));
+        let dir = args.to;
+        let source = io::Error::other(why);
         return Err(CliError::Checkpoint { dir, source });
     }
     run_on_quorum(async |search| write(&args, search).await)

@@ -28,9 +28,13 @@ pub(super) async fn copy_log(
     mut add: impl FnMut(&BatchHeader, &[u8]) -> Result<(), CliError>,
 ) -> Result<(Offset, Option<CleanupPolicy>), CliError> {
     let begun_at = local_start(client).await?;
-    let (mut next, mut bytes, mut offsets, mut empty) = (start, 0, 0, 0);
+    let mut next = start;
+    let mut bytes = 0;
+    let mut offsets = 0;
+    let mut empty = 0;
     let ended_at = loop {
-        let (from, leader) = (next, client.leader_address().cloned());
+        let from = next;
+        let leader = client.leader_address().cloned();
         let end = client.list_offsets(OffsetSpec::Latest).await?;
         while next < end {
             let fetched = client.fetch(next, WAIT_MS, BYTES_MAX).await?.records;
@@ -81,7 +85,8 @@ pub(super) async fn lowest_fetchable_offset(
     client: &mut Client,
     earliest: Offset,
 ) -> Result<Offset, CliError> {
-    let (mut refused, mut served) = (-1, earliest.0);
+    let mut refused = -1;
+    let mut served = earliest.0;
     while served - refused > 1 {
         let middle = refused + (served - refused) / 2;
         match client.fetch(Offset(middle), 0, 1).await {
@@ -106,7 +111,8 @@ fn without_gap(offsets: i64) -> i64 {
 
 /// Extrapolates the size of `all` offsets, given that `seen` offsets took `bytes`.
 fn estimate(bytes: u64, seen: i64, all: i64) -> u64 {
-    let (seen, all) = (seen.max(1).unsigned_abs(), all.unsigned_abs());
+    let seen = seen.max(1).unsigned_abs();
+    let all = all.unsigned_abs();
     let total = u128::from(bytes) * u128::from(all) / u128::from(seen);
     u64::try_from(total).unwrap_or(u64::MAX)
 }

@@ -73,7 +73,9 @@ async fn copy(
     backup: &mut Backup<'_>,
     mut meter: Meter,
 ) -> Result<Offset, CliError> {
-    let (mut offset, mut copied, mut rest) = (plan.snapshot_end, 0, Vec::new());
+    let mut offset = plan.snapshot_end;
+    let mut copied = 0;
+    let mut rest = Vec::new();
     while copied < plan.snapshot_bytes || offset < plan.committed {
         let position = if copied < plan.snapshot_bytes {
             copied

@@ -39,7 +39,8 @@ struct Member {
 pub(super) fn run(command: &GroupCommand) -> Result<(), Failure> {
     let quorum = command.quorum();
     run_on_quorum(async |search| {
-        let (addresses, options) = (&quorum.servers()?.0, options(&quorum.topic));
+        let addresses = &quorum.servers()?.0;
+        let options = options(&quorum.topic);
         let client = &mut connect(addresses, ListenerKind::Client, options, search).await?;
         let done = match command {
             GroupCommand::List { json, .. } => list(client, *json).await,
@@ -108,9 +109,12 @@ async fn read(client: &mut Client, only: Option<&str>) -> Result<Vec<Group>, Cli
 
 /// Prints rows in columns. Clients choose the names, so control characters are escaped.
 fn print_table<const N: usize>(out: &mut Output, rows: &[[String; N]]) -> std::io::Result<()> {
-    let cell = |text: &String| match text.contains(char::is_control) {
-        true => format!("{text:?}"),
-        false => text.clone(),
+    let cell = |text: &String| {
+        if text.contains(char::is_control) {
+            format!("{text:?}")
+        } else {
+            text.clone()
+        }
     };
     let rows: Vec<[String; N]> = rows.iter().map(|row| row.each_ref().map(cell)).collect();
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
@@ -131,7 +135,8 @@ fn print_groups(out: &mut Output, groups: &[Group], as_json: bool) -> std::io::R
     let number = |number: Option<i64>| number.map_or("-".to_owned(), |one| one.to_string());
     let mut rows = vec![["GROUP", "STATE", "MEMBERS", "OFFSET", "LAG"].map(String::from)];
     rows.extend(groups.iter().map(|one| {
-        let (name, members) = (one.group.clone(), one.members.len().to_string());
+        let name = one.group.clone();
+        let members = one.members.len().to_string();
         [
             name,
             one.state.clone(),
@@ -233,8 +238,9 @@ async fn delete(client: &mut Client, groups: &[String]) -> Result<(), Failure> {
             _ => return Err(error.into()),
         });
     }
-    match refusals.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::Refused(join_errors(&refusals))),
+    if refusals.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::Refused(join_errors(&refusals)))
     }
 }

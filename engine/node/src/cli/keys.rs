@@ -171,9 +171,10 @@ impl Printer {
                 .json(&json!({ "failed": failed.name, "actual_offset": actual }));
         }
         let offset = result?;
-        let printed = match self.json {
-            true => self.out.json(&json!({ "offset": offset.0 })),
-            false => self.out.line(offset),
+        let printed = if self.json {
+            self.out.json(&json!({ "offset": offset.0 }))
+        } else {
+            self.out.line(offset)
         };
         match printed.and_then(|()| self.out.flush()) {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {

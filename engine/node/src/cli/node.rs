@@ -207,12 +207,13 @@ pub(super) fn server(args: &ServerArgs) -> Result<(), CliError> {
     if let Some(parent) = args.die_with_parent {
         exit_with_parent(parent)?;
     }
-    match args.for_trial {
-        true => Ok(run_node(
+    if args.for_trial {
+        Ok(run_node(
             ServerConfig::from_file(&args.config)?,
             Purpose::Trial,
-        )?),
-        false => Ok(run_node(read_config(&args.config)?, Purpose::Production)?),
+        )?)
+    } else {
+        Ok(run_node(read_config(&args.config)?, Purpose::Production)?)
     }
 }
 

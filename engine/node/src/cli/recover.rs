@@ -168,7 +168,8 @@ fn confirm() -> Result<(), Failure> {
 
 fn write(successor: &Successor<'_>) -> Result<(), Failure> {
     let mut meter = Meter::new("copied", false);
-    let (mut bytes, total) = (0, successor.remains.bytes());
+    let mut bytes = 0;
+    let total = successor.remains.bytes();
     let written = successor.write(&mut |more| {
         bytes += more;
         meter.tell(bytes, total);
@@ -329,12 +330,15 @@ fn refuse_unrelated_logs(given: &[SurvivingDir]) -> Result<(), Failure> {
 }
 
 fn summary(one: &SurvivingDir) -> String {
-    let (id, log) = (one.meta.node_id, &one.remains.survivor);
+    let id = one.meta.node_id;
+    let log = &one.remains.survivor;
     let dir = match one.remains.recovered {
         Some(_) => &log.dir,
         None => &one.dir,
     };
-    let (end, epoch, dir) = (log.log_end, log.last_epoch, dir.display());
+    let end = log.log_end;
+    let epoch = log.last_epoch;
+    let dir = dir.display();
     format!("node {id}: log end {end}, epoch {epoch}, in {dir}")
 }
 
@@ -438,9 +442,10 @@ fn other_voters(
             let voters = config.voters.voters().iter();
             // A voter without an address may be behind any other bootstrap server.
             let addresses = voters.flat_map(|voter| {
-                let places = match voter.endpoint.is_known() {
-                    true => std::slice::from_ref(&voter.endpoint),
-                    false => &config.bootstrap_servers[..],
+                let places = if voter.endpoint.is_known() {
+                    std::slice::from_ref(&voter.endpoint)
+                } else {
+                    &config.bootstrap_servers[..]
                 };
                 places.iter().map(|place| (voter.key.id, place.clone()))
             });
@@ -459,7 +464,8 @@ fn other_voters(
 fn refuse_running(voters: &[(NodeId, Endpoint)]) -> Result<(), RecoverError> {
     for (id, endpoint) in voters {
         if accepts_connections(endpoint) {
-            let (id, endpoint) = (*id, endpoint.clone());
+            let id = *id;
+            let endpoint = endpoint.clone();
             return Err(RecoverError::VoterRuns { id, endpoint });
         }
     }

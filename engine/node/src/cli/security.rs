@@ -92,10 +92,8 @@ fn change_user(
     args: &UserArgs,
     mut request: AlterUserScramCredentialsRequest,
 ) -> Result<(), CliError> {
-    let (change, bootstrap) = (
-        Change::Users(user_changes(&request)?),
-        &args.place.bootstrap,
-    );
+    let change = Change::Users(user_changes(&request)?);
+    let bootstrap = &args.place.bootstrap;
     if let Some(path) = &args.place.file {
         return change_one_file(path, &change);
     }
@@ -107,9 +105,12 @@ fn change_user(
         return files::change_all(bootstrap, &change, &for_files);
     }
     request.from_command = true;
-    let commit = async |client: &mut Client| match client.alter_user(request).await? {
-        true => Ok(()),
-        false => Err(not_in_log(&format!("user {:?}", args.name))),
+    let commit = async |client: &mut Client| {
+        if client.alter_user(request).await? {
+            Ok(())
+        } else {
+            Err(not_in_log(&format!("user {:?}", args.name)))
+        }
     };
     log::change(bootstrap, commit)
 }
@@ -157,16 +158,18 @@ fn warn_of_part(count: usize) {
 fn change_rules(args: &RuleArgs, adds: bool) -> Result<(), CliError> {
     let rules: Vec<Rule> = args.rules.iter().flat_map(|text| text.0.clone()).collect();
     let bootstrap = &args.place.bootstrap;
-    let change = match adds {
-        true => Change::Rules(rules.clone(), Vec::new()),
-        false => Change::Rules(Vec::new(), rules.clone()),
+    let change = if adds {
+        Change::Rules(rules.clone(), Vec::new())
+    } else {
+        Change::Rules(Vec::new(), rules.clone())
     };
     if let Some(path) = &args.place.file {
         return change_one_file(path, &change);
     }
-    let for_files = match adds {
-        true => ApiRequest::from(additions(&rules, true)),
-        false => removals(&rules, true).into(),
+    let for_files = if adds {
+        ApiRequest::from(additions(&rules, true))
+    } else {
+        removals(&rules, true).into()
     };
     let status = log::status(bootstrap)?;
     if !status.is_in_log {
@@ -236,8 +239,9 @@ fn read_password() -> Result<String, CliError> {
     let password = line
         .trim_start_matches('\u{feff}')
         .trim_end_matches(['\r', '\n']);
-    match password.is_empty() {
-        true => Err(CliError::NoPassword),
-        false => Ok(password.to_owned()),
+    if password.is_empty() {
+        Err(CliError::NoPassword)
+    } else {
+        Ok(password.to_owned())
     }
 }

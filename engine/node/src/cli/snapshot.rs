@@ -129,7 +129,8 @@ async fn write_once(args: &SaveArgs, file: &Path, client: &mut Client) -> Result
     let mut state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
     (state.group_offsets, state.access) = (groups, access);
     state.conditions = conditions(client).await?;
-    let (state, now_ms) = ((state, None), unix_ms());
+    let state = (state, None);
+    let now_ms = unix_ms();
     let mut backup = Backup::begin_with(
         &FileDisk,
         file,
@@ -256,12 +257,11 @@ fn print_summary(path: &Path, as_json: bool, always: bool) -> Result<(), CliErro
         shown.settings.extend(conditions.settings());
     }
     let mut out = Output::new();
-    match as_json {
-        true => out.json(&shown)?,
-        false => {
-            for line in shown.lines(path) {
-                out.line(line)?;
-            }
+    if as_json {
+        out.json(&shown)?;
+    } else {
+        for line in shown.lines(path) {
+            out.line(line)?;
         }
     }
     Ok(out.flush()?)

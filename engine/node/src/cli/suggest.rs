@@ -89,7 +89,8 @@ pub(super) fn message(root: &Command, error: &clap::Error, arguments: &[String])
         return None;
     }
     let typed = error.get(ContextKind::InvalidSubcommand)?.to_string();
-    let (mut parent, mut prefix) = (root, String::new());
+    let mut parent = root;
+    let mut prefix = String::new();
     let mut rest = arguments.iter();
     for argument in rest.by_ref() {
         if let Some(command) = parent.find_subcommand(argument) {
@@ -170,7 +171,8 @@ fn add_commands(parent: &Command, prefix: &str, candidates: &mut Vec<Candidate>)
 /// transposition of adjacent letters.
 fn is_typo(typed: &[u8], word: &[u8]) -> bool {
     let common = typed.iter().zip(word).take_while(|(a, b)| a == b).count();
-    let (typed, word) = (&typed[common..], &word[common..]);
+    let typed = &typed[common..];
+    let word = &word[common..];
     match (typed, word) {
         ([a, b, left @ ..], [c, d, right @ ..]) if (a, b) == (d, c) && left == right => true,
         ([_, left @ ..], [_, right @ ..]) => left == right || left == word || typed == right,

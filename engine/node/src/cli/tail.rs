@@ -252,7 +252,8 @@ mod tests {
     #[test]
     fn json_output_prints_one_object_per_record() {
         let json = |key, value| {
-            let (record, metadata) = (&record(key, value), None);
+            let record = &record(key, value);
+            let metadata = None;
             serde_json::to_value(JsonRecord { record, metadata }).unwrap()
         };
         let headers = serde_json::json!([{"key": "h", "value": "v"}, {"key": "n", "value": null}]);

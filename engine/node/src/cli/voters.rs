@@ -25,9 +25,12 @@ pub(super) fn change(
         has_reached_leader = true;
         work(&mut client).await
     });
-    done.map_err(|error| match has_reached_leader {
-        true => error.if_unknown("The change may still have been committed, so check the result"),
-        false => error,
+    done.map_err(|error| {
+        if has_reached_leader {
+            error.if_unknown("The change may still have been committed, so check the result")
+        } else {
+            error
+        }
     })
 }
 
@@ -59,7 +62,8 @@ pub(super) fn reassign(args: &ReassignArgs) -> Result<(), CliError> {
             None if args.cancel => client.reassign_voters(None).await?,
             None => {}
         }
-        let (mut watch, began_ms) = (ReassignmentWatch::new(args.voters.as_deref()), unix_ms());
+        let mut watch = ReassignmentWatch::new(args.voters.as_deref());
+        let began_ms = unix_ms();
         let mut before = Vec::new();
         loop {
             let info = client.quorum_info().await?;

@@ -63,7 +63,8 @@ pub fn run(mut command: Command, input: &str, limit: Duration) -> CommandResult 
         };
     }
     child.kill().expect("a child to kill");
-    let (stdout, stderr) = (stdout.join(), stderr.join());
+    let stdout = stdout.join();
+    let stderr = stderr.join();
     panic!("{command:?} is not done after {limit:?}: {stdout:?} {stderr:?}");
 }
 

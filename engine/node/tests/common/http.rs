@@ -33,7 +33,8 @@ pub fn exchange(address: &str, bytes: &[u8]) -> io::Result<HttpResponse> {
 
 /// Reads one response. It honors `Content-Length`, because chromedriver keeps the connection open.
 fn read_answer(stream: &mut TcpStream) -> io::Result<Vec<u8>> {
-    let (mut text, mut bytes) = (Vec::new(), [0; 16 * 1024]);
+    let mut text = Vec::new();
+    let mut bytes = [0; 16 * 1024];
     loop {
         let count = match stream.read(&mut bytes) {
             // The kernel does not restart a read that has a timeout.
@@ -84,7 +85,9 @@ pub fn parse_metrics(text: &str) -> Samples {
     assert!(text.ends_with('\n'));
     let mut samples = Samples::new();
     let mut seen = BTreeSet::new();
-    let (mut family, mut kind, mut last_bucket) = (String::new(), String::new(), None);
+    let mut family = String::new();
+    let mut kind = String::new();
+    let mut last_bucket = None;
     for line in text.lines() {
         if let Some(rest) = line.strip_prefix("# HELP ") {
             let (name, help) = rest.split_once(' ').expect(line);

@@ -47,7 +47,8 @@ pub fn lose_responses(network: &Network, id: i32) {
 
 /// Reads all records before the one at offset `end`.
 pub async fn records_until(client: &Client, end: Offset) -> TestResult<Vec<LogRecord>> {
-    let (mut records, mut log) = (client.records(Start::Earliest).await?, Vec::new());
+    let mut records = client.records(Start::Earliest).await?;
+    let mut log = Vec::new();
     while let Some(record) = records
         .next()
         .await

@@ -48,9 +48,10 @@ pub fn succeeds(command: &mut Command) -> Result<String, String> {
         let program = command.get_program().to_string_lossy();
         format!("{program}: {error}")
     })?;
-    match output.status.success() {
-        true => Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
-        false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+    if output.status.success() {
+        Ok(String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).trim().to_owned())
     }
 }
 

@@ -21,7 +21,8 @@ impl Probe {
     /// Starts a probe against the node at `address`, which must remain the leader.
     pub fn start(address: &str) -> Self {
         let samples = Arc::new(Mutex::new(Vec::new()));
-        let (out, address) = (Arc::clone(&samples), address.to_owned());
+        let out = Arc::clone(&samples);
+        let address = address.to_owned();
         let thread = Background::start(move |stop| {
             let mut client = RawClient::connect(&address).expect("a connection");
             let batch = batch(PROBE_VALUE);

@@ -140,7 +140,8 @@ impl RawClient {
         let count = answer.i32()?;
         let one = |_| {
             answer.i32()?; // partition
-            let (error, offset) = (answer.i16()?, answer.i64()?);
+            let error = answer.i16()?;
+            let offset = answer.i64()?;
             answer.i64()?; // append time
             Ok(Produced { error, offset })
         };

@@ -24,7 +24,8 @@ impl Follower {
     /// Starts the consumer.
     pub fn start(bootstrap: &str) -> Self {
         let last_offset = Arc::new(AtomicI64::new(i64::MAX));
-        let (until, bootstrap) = (Arc::clone(&last_offset), bootstrap.to_owned());
+        let until = Arc::clone(&last_offset);
+        let bootstrap = bootstrap.to_owned();
         let thread =
             Background::start(move |stop| follow(&consumer_from(&bootstrap, 0), &until, stop));
         Self {

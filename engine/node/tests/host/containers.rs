@@ -72,7 +72,8 @@ pub fn start_fsyncs_without_direct_io_and_fallocate() -> TestResult {
     let mut node = node_on(&memory.0)?;
     assert_serves(&mut node, &["--set", KEY], "in memory", "lost_at_reboot");
 
-    let (trace, own) = (dir.path().join("trace"), node.command(1, &["--set", KEY]));
+    let trace = dir.path().join("trace");
+    let own = node.command(1, &["--set", KEY]);
     let mut traced = Command::new("strace");
     // With -D, strace runs as a grandchild, so the process that the test kills is the node itself.
     traced

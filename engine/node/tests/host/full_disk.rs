@@ -86,9 +86,11 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
         Ok(node) => node,
         Err(reason) => return skip(&format!("no {kind:?} can be made here ({reason})")),
     };
-    let (voter, disk) = (&mut node.voters, &node.disks[0]);
+    let voter = &mut node.voters;
+    let disk = &node.disks[0];
     voter.start_all()?;
-    let (bootstrap, admin) = (voter.bootstrap(), voter.admin_address(1));
+    let bootstrap = voter.bootstrap();
+    let admin = voter.admin_address(1);
     let mut client = client(voter)?;
     assert_eq!(client.produce(&batch(&VALUE))?.error, 0);
     wait_for("the spare", || {
@@ -137,7 +139,8 @@ fn refuses_until_there_is_room(kind: Kind) -> TestResult {
         return Ok(voter.stop(1)?);
     }
     assert_eq!(read_all(&bootstrap).len(), taken);
-    let (elsewhere, save) = (scratch_dir(), ["snapshot", "save"]);
+    let elsewhere = scratch_dir();
+    let save = ["snapshot", "save"];
     let mut save = voter.client(&save);
     save.arg(elsewhere.path().join("backup"));
     run(save, "", WAIT_LIMIT).expect_success();

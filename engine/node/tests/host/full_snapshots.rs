@@ -36,7 +36,8 @@ pub fn compacted_log_reserves_snapshot_space_and_survives_a_full_disk() -> TestR
         .start()?;
     let policy = ["quorum", "policy", "--set", "cleanup.policy=compact"];
     run(node.client(&policy), "", WAIT_LIMIT).expect_success();
-    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    let mut client = RawClient::connect(&node.address(1))?;
+    let admin = node.admin_address(1);
     client.wait_for_responses(WAIT_LIMIT)?;
     (0..3 * KEYS).for_each(|number| assert!(update(&mut client, number)));
     wait_for("room for the live records", || {

@@ -210,7 +210,8 @@ fn allowed_syscalls(profile: &Value) -> Vec<&str> {
 pub fn seccomp_profile_is_well_formed_and_lists_real_syscalls_once() -> TestResult {
     let profile = profile();
     assert_eq!(profile["defaultAction"], "SCMP_ACT_ERRNO");
-    let (names, numbers) = (allowed_syscalls(&profile), numbers());
+    let names = allowed_syscalls(&profile);
+    let numbers = numbers();
     for name in &names {
         let is_known = numbers.contains_key(name) || X86_ONLY.contains(name);
         assert!(is_known, "{name} is not in this test's table");
@@ -235,7 +236,8 @@ pub fn seccomp_profile_is_well_formed_and_lists_real_syscalls_once() -> TestResu
 
 /// Builds a seccomp filter that kills the process on any system call outside the profile.
 pub fn filter() -> Filter {
-    let (profile, numbers) = (profile(), numbers());
+    let profile = profile();
+    let numbers = numbers();
     let names = allowed_syscalls(&profile);
     let calls: Vec<_> = names
         .iter()

@@ -94,7 +94,8 @@ pub fn three_unprivileged_servers_run_with_8_mib_of_locked_memory() -> TestResul
 /// Emulates a kernel that charges rings to an `RLIMIT_MEMLOCK` of 64 KiB, so that only small rings
 /// can be created. It needs a seccomp filter because not every kernel charges them.
 pub fn a_node_that_may_lock_too_little_memory_runs_on_threads_and_names_the_limit() -> TestResult {
-    let (small, large) = (64 << 10, 1024);
+    let small = 64 << 10;
+    let large = 1024;
     let lacks_memory = Filter::forbid_from(libc::SYS_io_uring_setup, large, libc::ENOMEM);
     let mut voter = voter()
         .setting("quorate.cores=split\nquorate.client.loops=2")

@@ -24,7 +24,8 @@ pub fn quorum_works_over_ipv6() -> TestResult {
     let mut voters = fault_voters(3).configure()?;
     let list = voter_list(&voters, &[1, 2, 3]).replace("127.0.0.1", "[::1]");
     for id in 1..=3 {
-        let (client, peer) = (voters.port(id), voters.port(id) + 100);
+        let client = voters.port(id);
+        let peer = voters.port(id) + 100;
         let listeners = format!("listeners=CLIENT://[::1]:{client},CONTROLLER://[::1]:{peer}");
         voters.set(id, &format!("controller.quorum.voters={list}\n{listeners}"))?;
     }
@@ -43,7 +44,8 @@ pub fn quorum_works_over_ipv6() -> TestResult {
 
 pub fn a_server_on_all_interfaces_is_reached_by_ipv4_and_ipv6() -> TestResult {
     let mut voter = voter().configure()?;
-    let (client, peer) = (voter.port(1), voter.port(1) + 100);
+    let client = voter.port(1);
+    let peer = voter.port(1) + 100;
     let listeners = format!(
         "listeners=CLIENT://:{client},CONTROLLER://:{peer}\n\
          advertised.listeners=CLIENT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}"
@@ -72,9 +74,10 @@ impl Names {
         names.set(&[]);
         names.set_resolver("127.0.0.1");
         // An unprivileged user needs a user namespace to be allowed to mount.
-        let user = match rustix::process::getuid().is_root() {
-            true => "",
-            false => "--map-root-user",
+        let user = if rustix::process::getuid().is_root() {
+            ""
+        } else {
+            "--map-root-user"
         };
         let script = format!(
             "exec unshare {user} --mount --propagation private /bin/sh -c '\n\
@@ -129,7 +132,9 @@ fn is_ready(voters: &Voters, id: i32) -> bool {
 
 /// Configures a voter to listen on `address` and to advertise its host name.
 fn listen_on(voters: &mut Voters, id: i32, address: &str) -> TestResult {
-    let (client, peer, name) = (voters.port(id), voters.port(id) + 100, name(id));
+    let client = voters.port(id);
+    let peer = voters.port(id) + 100;
+    let name = name(id);
     let listeners = format!(
         "listeners=CLIENT://{address}:{client},CONTROLLER://{address}:{peer}\n\
          advertised.listeners=CLIENT://{name}:{client},CONTROLLER://{name}:{peer}"
@@ -262,8 +267,10 @@ pub fn localhost_listens_on_all_its_addresses_and_the_log_names_them() -> TestRe
         "::1 localhost\n127.0.0.1 localhost\n",
     )?;
     let mut voter = fixed_voter().program(names.program()).format()?;
-    let (client, peer) = (voter.port(1), voter.port(1) + 100);
-    let (login, admin) = (voter.free_port(0), voter.admin_port(1));
+    let client = voter.port(1);
+    let peer = voter.port(1) + 100;
+    let login = voter.free_port(0);
+    let admin = voter.admin_port(1);
     voter.set(
         1,
         &format!(

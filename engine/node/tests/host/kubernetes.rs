@@ -68,7 +68,8 @@ pub fn the_pods_of_the_example_form_a_quorum_and_keep_their_records() -> TestRes
             .find(|one| text(&one["kind"]) == kind)
             .expect(kind)
     };
-    let (service, set) = (object("Service"), object("StatefulSet"));
+    let service = object("Service");
+    let set = object("StatefulSet");
     assert_eq!(text(&set["spec"]["podManagementPolicy"]), "Parallel");
     assert_eq!(
         service["spec"]["publishNotReadyAddresses"].as_bool(),

@@ -24,7 +24,8 @@ fn start_with_mount(nodes: &mut Started, source: &Path, target: &str) {
 }
 
 pub fn a_node_warns_of_its_memory_limit_and_of_throttling() -> TestResult {
-    let (mut nodes, groups) = (Started::new(1)?, scratch_dir());
+    let mut nodes = Started::new(1)?;
+    let groups = scratch_dir();
     // The files are those of cgroup v2, and lie where each version of the kernel has a group.
     let membership = fs::read_to_string("/proc/self/cgroup")?;
     let group = groups
@@ -45,7 +46,8 @@ pub fn a_node_warns_of_its_memory_limit_and_of_throttling() -> TestResult {
 }
 
 pub fn a_node_whose_name_resolves_to_loopback_says_so() -> TestResult {
-    let (mut nodes, dir) = (Started::new(2)?, scratch_dir());
+    let mut nodes = Started::new(2)?;
+    let dir = scratch_dir();
     let hosts = dir.path().join("hosts");
     fs::write(&hosts, "127.0.1.1 one.example\n")?;
     nodes.voters = nodes.voters.replacen("127.0.0.1", "one.example", 1);

@@ -71,7 +71,8 @@ fn in_script(line: &str) -> String {
 }
 
 pub fn the_commands_of_the_readme_work_in_their_order() -> TestResult {
-    let (_machine, dir) = (MachineLock::acquire_alone()?, scratch_dir());
+    let _machine = MachineLock::acquire_alone()?;
+    let dir = scratch_dir();
     let isolated = |script: &str| {
         let mut command = Command::new("unshare");
         command.args([

@@ -33,7 +33,8 @@ fn run_example(platform: &str, containers: &[String]) -> TestResult {
     if let Err(reason) = succeeds(namespaced_command().args(["bash", "-c", probe])) {
         return skip(&format!("root, namespaces, ip and curl ({reason})"));
     }
-    let (_machine, dir) = (MachineLock::acquire()?, scratch_dir());
+    let _machine = MachineLock::acquire()?;
+    let dir = scratch_dir();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/host/secured_examples.sh");
     let mut command = namespaced_command();
     command.arg("bash").arg(script).args([QUORATE, platform]);
@@ -77,7 +78,8 @@ pub fn kubernetes_serves_a_user_and_refuses_anonymous_clients() -> TestResult {
     let objects = YamlLoader::load_from_str(&source)?;
     let set = objects.last().expect("the StatefulSet");
     let spec = &set["spec"]["template"]["spec"];
-    let (container, volume) = (&spec["containers"][0], &spec["volumes"][0]);
+    let container = &spec["containers"][0];
+    let volume = &spec["volumes"][0];
     let [name, namespace] = ["name", "namespace"].map(|key| text(&set["metadata"][key]));
     let service = format!("{}.{namespace}.svc", text(&set["spec"]["serviceName"]));
     let [user, group, fs_group] =

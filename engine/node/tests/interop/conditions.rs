@@ -124,7 +124,8 @@ impl<W: Writers> Counter<W> {
 
     /// Waits for the results of these writes. Exactly `winners` of them must be stored.
     fn finish(&mut self, values: Vec<String>, winners: usize) {
-        let (mut won, mut refused) = (Vec::new(), Vec::new());
+        let mut won = Vec::new();
+        let mut refused = Vec::new();
         for value in values {
             match self.writers.result(&value) {
                 Ok(offset) => won.push((offset, value)),

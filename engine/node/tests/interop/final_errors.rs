@@ -27,7 +27,8 @@ fn continue_after_refusals(client: &Client, fails_buffered: bool) -> TestResult 
 fn follow_steps(client: &Client, fails_buffered: bool, voter: Voters) -> TestResult {
     let tools = client.toolchain.prepare();
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
-    let (bootstrap, steps) = (voter.bootstrap(), format!("{SINGLE}{PIPELINED}k."));
+    let bootstrap = voter.bootstrap();
+    let steps = format!("{SINGLE}{PIPELINED}k.");
     let arguments = ["steps", &bootstrap, TOPIC, &steps];
     let (printed, _) = Program::start(tools.command(client.program), &arguments).finish();
 

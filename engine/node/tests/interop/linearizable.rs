@@ -104,7 +104,8 @@ impl History {
     }
 
     async fn work(self: Arc<Self>, client: Client, number: u64) {
-        let (mut random, mut seen) = (number, [const { None }; KEYS.len()]);
+        let mut random = number;
+        let mut seen = [const { None }; KEYS.len()];
         for id in (1..).map(|step| step * CLIENTS + number) {
             if self.is_over.load(Ordering::Relaxed) {
                 return;
@@ -112,8 +113,10 @@ impl History {
             random = random
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1);
-            let (place, kind) = ((random >> 33) as usize % KEYS.len(), (random >> 50) % 50);
-            let (key, began) = (KEYS[place], self.now());
+            let place = (random >> 33) as usize % KEYS.len();
+            let kind = (random >> 50) % 50;
+            let key = KEYS[place];
+            let began = self.now();
             let mut call = if kind < 25 || number < READERS {
                 let found = match kind {
                     0 => client
@@ -126,7 +129,7 @@ impl History {
                 seen[place] = found;
                 json!({ "result": "read", "value": id_of(&seen[place]), "ended": self.now() })
             } else {
-                let value = if kind % 4 == 0 { 0 } else { id };
+                let value = if kind.is_multiple_of(4) { 0 } else { id };
                 self.write(&client, key, value, (kind >= 30).then_some(&seen[place]))
                     .await
             };

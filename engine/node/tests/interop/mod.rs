@@ -97,7 +97,8 @@ fn pass_a_leader_kill(client: &Client) -> TestResult {
 /// Runs the leader kill scenario over TLS, with a login or a client certificate.
 fn pass_it_secured(client: &Client, way: AuthMethod) -> TestResult {
     let mut secured = Secured::of(fault_voters(3))?;
-    let (bootstrap, environment) = (secured.bootstrap(way), secured.environment(way)?);
+    let bootstrap = secured.bootstrap(way);
+    let environment = secured.environment(way)?;
     run_leader_kill(client, &mut secured.voters, &bootstrap, &environment)
 }
 

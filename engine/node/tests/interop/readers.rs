@@ -16,7 +16,8 @@ fn a_waiting_member_continues_at_the_offset_of_a_killed_member() -> TestResult {
     let python = Toolchain::Python.prepare();
     let voters = voters(3).start()?;
     let bootstrap = voters.bootstrap();
-    let (session, heartbeat) = ("session.timeout.ms=6000", "heartbeat.interval.ms=500");
+    let session = "session.timeout.ms=6000";
+    let heartbeat = "heartbeat.interval.ms=500";
     let arguments = ["subscribe", &bootstrap, TOPIC, session, heartbeat];
     let mut members =
         [(); 2].map(|()| Program::start(python.command(CONFLUENT.program), &arguments));

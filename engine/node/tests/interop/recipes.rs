@@ -95,7 +95,8 @@ fn count_of(value: &[u8]) -> TestResult<usize> {
 async fn check_counter(command: Command, key: &str) -> TestResult {
     let (voter, client) = quorum().await?;
     let mut program = start(command, &voter);
-    let (mut counts, deadline) = (Vec::new(), Deadline::after(WAIT_LIMIT));
+    let mut counts = Vec::new();
+    let deadline = Deadline::after(WAIT_LIMIT);
     let mut last_own = None;
     while program.is_running() {
         deadline.check("the program ends, or is refused");
@@ -347,7 +348,8 @@ async fn python_reader_survives_a_compaction_and_a_restore() -> TestResult {
     client.put(b"config/\xff", b"\xfe").await?;
     let replaced = client.put("config/color", "blue").await?;
     let scratch = crate::common::scratch_dir();
-    let (backup, go) = (scratch.path().join("backup"), scratch.path().join("go"));
+    let backup = scratch.path().join("backup");
+    let go = scratch.path().join("go");
     let mut command = Toolchain::Python.prepare().command("paused_reader.py");
     command.arg(format!("{DOCS}/recipes/python")).arg(&go);
     let mut reader = start(command, &voter);

@@ -195,9 +195,10 @@ impl Ready {
                 let mut java = with(Command::new("java"), SMALL_JVM);
                 java.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
                 java.arg("-cp").arg(self.cache.join("lib/*"));
-                match program.ends_with(".java") {
-                    true => with(java, &[path]),
-                    false => with(java, &[program]),
+                if program.ends_with(".java") {
+                    with(java, &[path])
+                } else {
+                    with(java, &[program])
                 }
             }
         }
@@ -284,7 +285,9 @@ pub fn pinned_versions() -> Vec<(&'static str, String)> {
             '\n',
         )
     };
-    let (java, go, node) = (Toolchain::Java, Toolchain::Go, Toolchain::Node);
+    let java = Toolchain::Java;
+    let go = Toolchain::Go;
+    let node = Toolchain::Node;
     let module = |before| find(go.sources().join("go.mod"), before, '\n');
     let jar = "<artifactId>kafka-clients</artifactId>\n      <version>";
     vec![

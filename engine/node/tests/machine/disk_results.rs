@@ -180,7 +180,8 @@ fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Eng
     let first = writes.pop().expect("two");
 
     let before = fixture.ring.counters().submissions;
-    let (ring, executor) = (&mut fixture.ring, &mut fixture.executor);
+    let ring = &mut fixture.ring;
+    let executor = &mut fixture.executor;
     assert!(
         executor
             .on_completion(ring, NOW, first.user, first.kind)
@@ -193,7 +194,8 @@ fn the_flush_is_submitted_when_both_writes_have_ended_and_not_before(engine: Eng
     let of_its_own = fixture.ring.counters().submissions - before;
     assert!(of_its_own <= 1, "a flush went out after one write");
 
-    let (ring, executor) = (&mut fixture.ring, &mut fixture.executor);
+    let ring = &mut fixture.ring;
+    let executor = &mut fixture.executor;
     assert!(
         executor
             .on_completion(ring, NOW, second.user, second.kind)

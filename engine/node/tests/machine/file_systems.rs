@@ -20,11 +20,13 @@ const DURABLE: HostRequirement = || {
 const TMPFS: HostRequirement = || find_tmpfs().map(drop);
 
 /// Requires a writable tmpfs, and a build directory that a node accepts without [`KEY`].
-const DISK_AND_TMPFS: HostRequirement =
-    || match quorate_testbed::needs_any_file_system(scratch_dir().path()) {
-        true => Err("needs a build directory on a disk".to_owned()),
-        false => TMPFS(),
-    };
+const DISK_AND_TMPFS: HostRequirement = || {
+    if quorate_testbed::needs_any_file_system(scratch_dir().path()) {
+        Err("needs a build directory on a disk".to_owned())
+    } else {
+        TMPFS()
+    }
+};
 
 pub fn all() -> Vec<Trial> {
     macro_rules! with {
@@ -89,7 +91,8 @@ fn a_directory_in_memory_is_refused_by_name() -> TestResult {
 /// The data directory is on a disk, but its log directory is a symlink into a tmpfs.
 fn a_log_in_memory_is_refused_wherever_its_data_directory_is() -> TestResult {
     let voter = fixed_voter().configure()?;
-    let (config, log) = (voter.config(1), voter.log_dir(1));
+    let config = voter.config(1);
+    let log = voter.log_dir(1);
     let memory = find_tmpfs()?;
     fs::create_dir(voter.data_dir(1))?;
     symlink(memory.path(), &log)?;

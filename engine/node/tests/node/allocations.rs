@@ -279,7 +279,8 @@ fn permission_check_does_not_allocate() {
         takes_plain_peers: false,
     };
     let guard = Guard::load(settings, Default::default(), None).unwrap();
-    let (mut import, mut tables) = (guard.begin_import(None).unwrap(), AccessTables::default());
+    let mut import = guard.begin_import(None).unwrap();
+    let mut tables = AccessTables::default();
     while !Guard::is_imported(&tables) {
         let edits = import.next_record(&guard, Some(&tables)).unwrap();
         tables.apply_all(&edits).unwrap();

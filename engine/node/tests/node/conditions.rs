@@ -119,7 +119,8 @@ async fn end_condition_ignores_control_records_and_part_conditions_need_one_batc
 async fn condition_is_never_ignored_with_or_without_compression() -> TestResult {
     let mut voter = fixed_voter().start()?;
     let client = client_of(&voter).await?;
-    let (absent, large) = (("quorate.if.absent", ""), vec![7; 1 << 20]);
+    let absent = ("quorate.if.absent", "");
+    let large = vec![7; 1 << 20];
     let forms = [
         ("plain", &large[..9]),
         ("small", &large[..9]),

@@ -38,7 +38,8 @@ fn follower() -> (Replica, RequestId) {
     let log = LogConfig::new("/log-0".into(), [7; 16]);
     let log = open_log(SimDisk::new(), log, Epoch(0)).expect("an empty log");
     let mut outputs = Outputs::new();
-    let (election, state) = (ElectionState::default(), LogState::default());
+    let election = ElectionState::default();
+    let state = LogState::default();
     let raft = Raft::new(config, election, state, NOW.instant, &mut outputs);
     let mut replica = Replica::new(raft, outputs, log.index, log.producers, 1 << 20, NOW);
     let begin = Request::BeginQuorumEpoch(BeginQuorumEpochRequest {

@@ -10,9 +10,11 @@ const WARNING: &str = "each user of this machine can read the records";
 #[test]
 fn new_files_are_not_world_accessible_and_startup_warns_of_old_ones_that_are() -> TestResult {
     let mut voter = voter().start()?;
-    let (dir, log) = (voter.data_dir(1), voter.log_dir(1));
+    let dir = voter.data_dir(1);
+    let log = voter.log_dir(1);
     voter.append("the secret\n")?;
-    let (backup, export) = (dir.join("backup"), dir.join("export"));
+    let backup = dir.join("backup");
+    let export = dir.join("export");
     fs::create_dir(&export)?;
     for ([first, second], path) in [
         (["snapshot", "save"], &backup),

@@ -22,7 +22,8 @@ fn format(config: &Path, more: &[&str]) -> CommandResult {
 #[test]
 fn format_probes_flush_methods_once_per_device_and_stores_the_results() -> TestResult {
     let voter = fixed_voter().configure()?;
-    let (config, data_dir) = (voter.config(1), voter.data_dir(1));
+    let config = voter.config(1);
+    let data_dir = voter.data_dir(1);
     let said = format(config, &[]).expect_success();
     let stored = fs::read(data_dir.join("flush-method"))?;
     let choice: Value = serde_json::from_slice(&stored).expect("JSON");

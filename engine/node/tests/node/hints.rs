@@ -60,7 +60,8 @@ fn an_error_about_several_leaderless_nodes_gives_its_advice_once() -> TestResult
     nodes.start(2);
     nodes.wait_for_log(1, "waiting for ");
     nodes.wait_for_log(2, "waiting for ");
-    let (first, second) = (nodes.client(1), nodes.client(2));
+    let first = nodes.client(1);
+    let second = nodes.client(2);
     let servers = format!("{first},{second}");
     let arguments = ["get", "color", "--bootstrap-server", servers.as_str()];
     let finished = quorate(&arguments, "", WAIT_LIMIT);

@@ -68,7 +68,8 @@ fn missing_data_directory_is_not_created() -> TestResult {
 #[test]
 fn start_without_the_log_or_its_segments_is_refused() -> TestResult {
     let voter = killed_voter(3)?;
-    let (log, away) = (voter.log_dir(1), voter.data_dir(1).with_extension("away"));
+    let log = voter.log_dir(1);
+    let away = voter.data_dir(1).with_extension("away");
     fs::rename(&log, &away)?;
     assert_start_refused(&voter, &["its log is missing"]);
 
@@ -226,7 +227,8 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
         "controller.listener.names=CONTROLER",
         &["controller.listener.names", "CONTROLER"],
     );
-    let (ours, other) = ("AAAAAAAAAAAAAAAAAAAAAQ", "BBBBBBBBBBBBBBBBBBBBBA");
+    let ours = "AAAAAAAAAAAAAAAAAAAAAQ";
+    let other = "BBBBBBBBBBBBBBBBBBBBBA";
     let topic = format!("node.id=1\nquorum.topic.id={other}");
     with("node.id=1", &topic, &["topic_id", other, ours]);
     with(
@@ -244,7 +246,8 @@ fn a_configuration_that_contradicts_the_directory_is_refused_with_both_values() 
     fs::write(voter.config(1), text.replace("node.id=1", "node.id=1  "))?;
     voter.start_all()?;
     let leader = voter.leader()?;
-    let (epoch, end) = (leader.leader_epoch.0, leader.high_watermark.0);
+    let epoch = leader.leader_epoch.0;
+    let end = leader.high_watermark.0;
     assert_eq!(
         (epoch, end),
         (2, 3),
@@ -348,7 +351,8 @@ fn copy_dir(from: &Path, to: &Path) {
 #[test]
 fn files_of_a_later_release_are_refused_and_left_alone() -> TestResult {
     let voter = killed_voter(1)?;
-    let (data_dir, log) = (voter.data_dir(1), voter.log_dir(1));
+    let data_dir = voter.data_dir(1);
+    let log = voter.log_dir(1);
     let later = |path: &Path, from: &str, to: &str, words: &[&str]| {
         let good = fs::read_to_string(path).expect("a file");
         assert!(good.contains(from), "{good}");

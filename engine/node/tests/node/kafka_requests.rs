@@ -66,7 +66,8 @@ fn fetch(port: u16, min_bytes: i32, max_bytes: i32, max_wait_ms: i32) -> usize {
 #[test]
 fn fetch_honours_min_bytes_and_max_bytes() -> TestResult {
     let mut node = voter().start()?;
-    let (port, large) = (node.port(1), batch(&[0; 100_000]));
+    let port = node.port(1);
+    let large = batch(&[0; 100_000]);
     produce(port, large.clone());
     assert_eq!(fetch(port, 250_000, 1 << 20, 100), 1, "after its time");
     let waiting = thread::spawn(move || fetch(port, 250_000, 1 << 20, 30_000));

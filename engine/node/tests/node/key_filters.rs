@@ -44,10 +44,8 @@ impl ReceivedBytes {
 }
 
 fn relayed_voter() -> TestResult<(Voters, Arc<ReceivedBytes>)> {
-    let (mut voter, received) = (
-        voter().setting(SMALL).configure()?,
-        Arc::<ReceivedBytes>::default(),
-    );
+    let mut voter = voter().setting(SMALL).configure()?;
+    let received = Arc::<ReceivedBytes>::default();
     let port = voter.free_port(1);
     Network::overheard_by(received.clone()).relay(port, 1, voter.port(1))?;
     voter.set(
@@ -81,17 +79,19 @@ async fn write_mixed(client: &Client) -> TestResult<Vec<Written>> {
             .map(Bytes::copy_from_slice);
         let mut builder = BatchBuilder::produced();
         for index in 0..100 {
-            let (other, filler) = (format!("apple/{round}/{index}"), [index; 1000]);
-            builder.push(match index == round {
-                true => NewRecord {
+            let other = format!("apple/{round}/{index}");
+            let filler = [index; 1000];
+            builder.push(if index == round {
+                NewRecord {
                     key: Some(key.as_bytes()),
                     value: value.as_deref(),
                     ..NewRecord::value(1, &[])
-                },
-                false => NewRecord {
+                }
+            } else {
+                NewRecord {
                     key: Some(other.as_bytes()),
                     ..NewRecord::value(1, &filler)
-                },
+                }
             });
         }
         let batch = match round % 2 {
@@ -124,7 +124,8 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
     received.assert_below(20_000);
     // The second watch begins in the middle of a batch, just after a change.
     for (from, expected) in [(0, &changes[..]), (changes[31].0.0 + 1, &changes[32..])] {
-        let (mut watch, mut seen) = (client.watch("app/", Some(Offset(from))).await?, Vec::new());
+        let mut watch = client.watch("app/", Some(Offset(from))).await?;
+        let mut seen = Vec::new();
         while seen.len() < expected.len() {
             let next = watch.next().await?.into_iter();
             seen.extend(next.map(|one| (one.offset, one.key, one.value)));
@@ -134,10 +135,8 @@ async fn list_and_watch_receive_only_their_prefix_from_segments_and_snapshots() 
     }
 
     set_policy(&voter, &["cleanup.policy=compact"]).expect_success();
-    let (first, deadline) = (
-        voter.log_dir(1).join(format!("{:020}.log", 0)),
-        Deadline::after(WAIT_LIMIT),
-    );
+    let first = voter.log_dir(1).join(format!("{:020}.log", 0));
+    let deadline = Deadline::after(WAIT_LIMIT);
     while first.exists() {
         deadline.check("a snapshot replaces the first segment");
         client.put("filler", [0; 100_000]).await?;
@@ -163,7 +162,8 @@ async fn list_skips_replaced_values_but_no_tombstone() -> TestResult {
         }
     }
     let listing = client.list("").await?;
-    let (busy, kept) = (client.get("busy").await?, client.get("kept").await?);
+    let busy = client.get("busy").await?;
+    let kept = client.get("kept").await?;
     assert_eq!(
         listing.entries,
         Vec::from_iter(busy.entry.into_iter().chain(kept.entry))
@@ -201,7 +201,8 @@ async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
     let voter = voter().start()?;
     let client = client_of(&voter).await?;
     let mut watch = client.watch("quiet/", None).await?;
-    let (last, deadline) = (client.put("other", "").await?, Deadline::after(WAIT_LIMIT));
+    let last = client.put("other", "").await?;
+    let deadline = Deadline::after(WAIT_LIMIT);
     while watch.position() <= last {
         deadline.check("the position advances");
         let next = tokio::time::timeout(Duration::from_millis(200), watch.next());
@@ -213,7 +214,8 @@ async fn quiet_watch_advances_even_if_each_call_is_cancelled() -> TestResult {
 #[tokio::test]
 async fn prefix_above_32_kib_finds_the_long_keys_of_other_clients() -> TestResult {
     let voter = voter().start()?;
-    let (client, prefix) = (client_of(&voter).await?, [7; 40_000]);
+    let client = client_of(&voter).await?;
+    let prefix = [7; 40_000];
     let mut builder = BatchBuilder::produced();
     for key in [&prefix[1..], &prefix] {
         builder.push(NewRecord {

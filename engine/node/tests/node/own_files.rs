@@ -30,7 +30,8 @@ const KAFKA_KEYS: [&str; 15] = [
 #[test]
 fn kafka_controller_config_works_after_fixing_what_one_error_lists() -> TestResult {
     let mut voter = fixed_voter().configure()?;
-    let (peer, client) = (voter.peer_address(1), voter.address(1));
+    let peer = voter.peer_address(1);
+    let client = voter.address(1);
     let own = format!(
         "process.roles=controller\nnode.id=1\ncontroller.quorum.bootstrap.servers={peer}\n\
          controller.listener.names=CONTROLLER\nlog.dirs={}\nadmin.listener=none\n\
@@ -60,7 +61,8 @@ fn kafka_controller_config_works_after_fixing_what_one_error_lists() -> TestResu
 
 #[test]
 fn a_tilde_is_the_home_directory_and_a_relative_path_gets_a_warning() -> TestResult {
-    let (dir, mut voter) = (scratch_dir(), fixed_voter().configure()?);
+    let dir = scratch_dir();
+    let mut voter = fixed_voter().configure()?;
     // Release 0.2.0 created directories that were literally named `~`.
     fs::create_dir_all(dir.path().join("~/old"))?;
     for (value, place, warning) in [

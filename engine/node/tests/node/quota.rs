@@ -29,7 +29,8 @@ fn log_at_its_size_limit_rejects_appends_until_the_limit_is_raised() -> TestResu
     let mut node = voter()
         .setting(format!("log.max.bytes={MAX_BYTES}"))
         .start()?;
-    let (address, admin) = (node.address(1), node.admin_address(1));
+    let address = node.address(1);
+    let admin = node.admin_address(1);
     let mut client = RawClient::connect(&address)?;
     client.wait_for_responses(WAIT_LIMIT)?;
     let mut produce = || client.produce(&batch(&[b'x'; 900])).expect("an answer");

@@ -136,7 +136,8 @@ fn a_wiped_majority_begins_no_second_quorum_and_the_survivor_recovers() -> TestR
 #[test]
 fn later_nodes_join_with_voters_or_join_flag_and_a_stale_list_gets_a_warning() -> TestResult {
     let mut nodes = bootstrapped()?;
-    let (first, peer) = (nodes.voters.clone(), nodes.peer(4));
+    let first = nodes.voters.clone();
+    let peer = nodes.peer(4);
     nodes.start_with(4, &["--join", &first, "--listen-peers", &peer]);
     let all = nodes.list(&[1, 2, 3, 4, 5]);
     nodes.start_with(5, &["--voters", &all]);
@@ -192,7 +193,8 @@ fn differing_voter_lists_block_bootstrap_until_corrected() -> TestResult {
 fn invalid_arguments_give_a_one_line_error_and_change_nothing() -> TestResult {
     let mut nodes = Started::new(1)?;
     let twice = format!("{},1@{}", nodes.voters, nodes.peer(2));
-    let (peer, file) = (nodes.peer(1), nodes.dir(9));
+    let peer = nodes.peer(1);
+    let file = nodes.dir(9);
     fs::write(&file, "listeners=SSL://:9092,CONTROLLER://:9093\n")?;
     let file = file.display().to_string();
     for (flags, words) in [
@@ -230,7 +232,8 @@ fn invalid_arguments_give_a_one_line_error_and_change_nothing() -> TestResult {
         &["is in use by another process"],
     );
     nodes.kill(1);
-    let (dir, before) = (nodes.dir(1), contents(&nodes.dir(1)));
+    let dir = nodes.dir(1);
+    let before = contents(&nodes.dir(1));
     let flags = [
         "--dir",
         &dir.to_string_lossy(),
@@ -249,7 +252,8 @@ fn invalid_arguments_give_a_one_line_error_and_change_nothing() -> TestResult {
 fn node_stops_if_its_directory_belongs_to_another_quorum() -> TestResult {
     let mut nodes = bootstrapped()?;
     nodes.kill(3);
-    let (other, alone) = (nodes.dir(8).display().to_string(), nodes.list(&[3]));
+    let other = nodes.dir(8).display().to_string();
+    let alone = nodes.list(&[3]);
     let stray = alone.replace(&nodes.peer(3), &nodes.peer(8));
     nodes.start_new(3, &["--dir", &other, "--voters", &stray]);
     nodes.wait_for_log(3, "this node belongs to cluster");
@@ -271,7 +275,8 @@ fn voter_trusts_its_log_when_its_voter_list_points_to_another_quorum() -> TestRe
     nodes.wait_for_log(8, "this node belongs to cluster");
     nodes.wait_for_bootstrap(8);
     nodes.kill(3);
-    let (other, own) = (nodes.peer(8), nodes.peer(3));
+    let other = nodes.peer(8);
+    let own = nodes.peer(3);
     nodes.start_with(3, &["--join", &other, "--listen-peers", &own]);
     nodes.wait_for_voters();
     nodes.kill(2);
@@ -382,7 +387,8 @@ fn different_quorum_name_blocks_a_new_node_and_only_warns_a_member() -> TestResu
     nodes.start_new(1, &["--set", "quorum.name=production"]);
     nodes.wait_for_bootstrap(1);
     nodes.put("color", "blue");
-    let (first, own) = (nodes.peer(1), nodes.peer(2));
+    let first = nodes.peer(1);
+    let own = nodes.peer(2);
     let join = ["--join", &first, "--listen-peers", &own];
     nodes.start_with(2, &[&join[..], &["--set", "quorum.name=staging"]].concat());
     nodes.wait_for_log(2, "another name");

@@ -170,9 +170,10 @@ fn power_cuts_lose_no_acknowledged_record(setup: Setup) -> TestResult {
     let mut run = Run::start(setup)?;
     for moment in Moment::ALL {
         let leader = run.quorum.voters.leader()?.leader_id;
-        let one = match run.rng.bool() {
-            true => leader,
-            false => run.quorum.voters.others(leader)[0],
+        let one = if run.rng.bool() {
+            leader
+        } else {
+            run.quorum.voters.others(leader)[0]
         };
         for victims in [&[one][..], &ALL_VOTERS] {
             let lost_percent = [10, 50, 100][run.rng.usize(..3)];

@@ -40,7 +40,8 @@ fn logged_voters(observers: u16, detection: FailureDetection) -> TestResult<Vote
 
 /// Moves a node's controller listener to another loopback address at its next start.
 fn move_away(voters: &mut Voters, id: i32) -> TestResult {
-    let (client, peer) = (voters.address(id), voters.port(id) + 100);
+    let client = voters.address(id);
+    let peer = voters.port(id) + 100;
     let listeners = format!("listeners=CLIENT://{client},CONTROLLER://127.0.0.1{id}:{peer}");
     Ok(voters.set(id, &listeners)?)
 }

@@ -14,7 +14,8 @@ fn command(server: &str, arguments: &[&str]) -> Command {
 #[test]
 fn commands_take_the_address_from_the_environment() -> TestResult {
     let voters = voters(3).start()?;
-    let (server, leader) = (voters.bootstrap(), voters.leader()?.leader_id);
+    let server = voters.bootstrap();
+    let leader = voters.leader()?.leader_id;
     run(command(&server, &["append"]), "hello\n", WAIT_LIMIT).expect_success();
     let read = run(command(&server, &["tail"]), "", WAIT_LIMIT).expect_success();
     assert!(read.contains("hello"), "{read}");

@@ -57,7 +57,8 @@ impl AtomicAppends {
     fn start(bootstrap: &str) -> Self {
         let committed = Arc::new(AtomicU64::new(0));
         let start = |appender: u64| {
-            let (bootstrap, count) = (bootstrap.to_owned(), Arc::clone(&committed));
+            let bootstrap = bootstrap.to_owned();
+            let count = Arc::clone(&committed);
             Background::start(move |stop| {
                 let batches =
                     (appender * BATCHES_MAX..).take_while(|_| !stop.load(Ordering::Acquire));

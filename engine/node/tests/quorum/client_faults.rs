@@ -141,7 +141,8 @@ async fn call(client: &Client, progress: &Arc<Progress>, number: u64, mut rng: R
 
 /// Makes calls until the test is over. They are first polled in the order of their numbers.
 async fn write(client: Client, progress: Arc<Progress>, mut rng: Rng) -> Vec<Report> {
-    let (mut calls, mut reports) = (FuturesUnordered::new(), Vec::new());
+    let mut calls = FuturesUnordered::new();
+    let mut reports = Vec::new();
     for number in (0..).take_while(|_| !progress.is_over.load(SeqCst)) {
         calls.push(call(&client, &progress, number, rng.fork()));
         if calls.len() == CALLS_AT_ONCE {
@@ -205,7 +206,9 @@ fn check(log: &[LogRecord], mut reports: Vec<Report>) -> usize {
         );
     }
     reports.sort_by_key(|report| report.number);
-    let (mut last_append, mut dropped, mut unknown) = (None, 0, 0);
+    let mut last_append = None;
+    let mut dropped = 0;
+    let mut unknown = 0;
     for Report {
         number,
         kind,

@@ -20,7 +20,8 @@ async fn contender_waits_for_the_owners_ttl_unless_the_lock_is_released_or_dropp
             .await
             .is_err()
     );
-    let (token, fence) = (first.token(), first.fence());
+    let token = first.token();
+    let fence = first.fence();
     first.release().await?;
     assert_eq!(
         failure_of(client.write(&[Write::put("a", "").only_if(fence)]).await),
@@ -53,7 +54,8 @@ fn paused_owner_is_replaced_and_learns_it() -> TestResult {
     let voter = voter().start()?;
     // The tasks of such a runtime are paused between its calls of `block_on`.
     let runtime = || Builder::new_current_thread().enable_all().build();
-    let (paused, other) = (runtime()?, runtime()?);
+    let paused = runtime()?;
+    let other = runtime()?;
     let client = paused.block_on(client_of(&voter))?;
     let old = paused.block_on(client.lock("job", "old", s(1)))?;
     let new = other.block_on(client.lock("job", "new", s(600)))?;

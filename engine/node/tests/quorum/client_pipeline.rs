@@ -77,7 +77,8 @@ async fn refusal_fails_only_its_caller_and_batch_merging_preserves_record_fields
     let is_valid = |number: &u8| ![0, 30, 31].contains(number);
     let timestamp = |number: u8| i64::from(number % 7) << 30;
     let append = |number: u8| {
-        let (mut builder, bytes) = (BatchBuilder::produced(), [number]);
+        let mut builder = BatchBuilder::produced();
+        let bytes = [number];
         builder.push(NewRecord {
             key: is_valid(&number).then_some(&bytes),
             headers: &[("name", Some(&bytes))],
@@ -91,10 +92,8 @@ async fn refusal_fails_only_its_caller_and_batch_merging_preserves_record_fields
         .into_iter();
     for (number, result) in (0..=255).zip(results) {
         if is_valid(&number) {
-            let (record, bytes) = (
-                log.next().expect("a record"),
-                Some(Bytes::from(vec![number])),
-            );
+            let record = log.next().expect("a record");
+            let bytes = Some(Bytes::from(vec![number]));
             assert_eq!(
                 (record.offset, record.timestamp),
                 (result?, timestamp(number))
@@ -123,8 +122,10 @@ async fn retry_of_an_evicted_producer_has_an_unknown_outcome_and_is_not_duplicat
         ..Default::default()
     };
     let connect = || client_with(&voter, options.clone());
-    let (client, mut producer) = (connect().await?, connect().await?);
-    let (idle, mut idle_producer) = (connect().await?, connect().await?);
+    let client = connect().await?;
+    let mut producer = connect().await?;
+    let idle = connect().await?;
+    let mut idle_producer = connect().await?;
     let first = client.put("first", "").await?;
     let create = |key: u8| [Write::put([key], "").only_if(Condition::Absent)];
     lose_responses(&network, 1);
@@ -247,7 +248,8 @@ async fn backlog_that_outlasts_the_deadline_is_committed() -> TestResult {
 #[tokio::test]
 async fn put_overtakes_a_backlog_of_appends() -> TestResult {
     let voter = voter().start()?;
-    let (client, record) = (client_of(&voter).await?, batch([[0; 4096]]));
+    let client = client_of(&voter).await?;
+    let record = batch([[0; 4096]]);
     let mut backlog = Vec::from_iter((0..2000).map(|_| Box::pin(client.append(record.clone()))));
     for append in &mut backlog {
         assert!(append.now_or_never().is_none());
@@ -265,8 +267,10 @@ async fn client_leaves_a_hung_leader_even_if_every_call_is_cancelled() -> TestRe
         .watch("", None)
         .await?
         .into_stream();
-    let (mut fetcher, mut lister) = (client_of(&voters).await?, client_of(&voters).await?);
-    let (writer, getter) = (client_of(&voters).await?, client_of(&voters).await?);
+    let mut fetcher = client_of(&voters).await?;
+    let mut lister = client_of(&voters).await?;
+    let writer = client_of(&voters).await?;
+    let getter = client_of(&voters).await?;
     voters.pause(voters.leader()?.leader_id)?;
     let offset = writer.put("key", "").await?;
     async fn impatiently<T>(mut call: impl AsyncFnMut() -> T) -> TestResult<T> {
@@ -395,7 +399,8 @@ async fn client_above_the_connection_limit_is_told_why_and_commands_get_in() -> 
 #[tokio::test]
 async fn odd_arguments_give_errors_instead_of_panics() -> TestResult {
     let voter = voter().start()?;
-    let (deadline, answer_timeout) = (Duration::MAX, Duration::MAX);
+    let deadline = Duration::MAX;
+    let answer_timeout = Duration::MAX;
     let options = ClientOptions {
         deadline,
         answer_timeout,
@@ -418,10 +423,8 @@ async fn odd_arguments_give_errors_instead_of_panics() -> TestResult {
     ));
     let offset = client.put("key", "").await?;
     assert_eq!(offset.to_string().parse(), Ok(offset));
-    let (entry, mut latest) = (
-        &client.list("").await?.entries[0],
-        client.records(Start::Latest).await?,
-    );
+    let entry = &client.list("").await?.entries[0];
+    let mut latest = client.records(Start::Latest).await?;
     let deleted = client
         .write(&[Write::delete("key").only_if(entry.unchanged())])
         .await?;
@@ -483,7 +486,8 @@ fn cli_of_0_4_0_writes_and_reads_merged_batches() -> TestResult {
 fn append_command_keeps_the_order_of_its_lines_across_a_failover() -> TestResult {
     let (mut voters, network) = relayed(fault_voters(3).configure()?)?;
     let lines = Vec::from_iter((0..30_000).map(|number| format!("{number:050}")));
-    let (command, input) = (voters.client(&["append"]), lines.join("\n"));
+    let command = voters.client(&["append"]);
+    let input = lines.join("\n");
     let leader = voters.leader()?.leader_id;
     // The delay keeps the command running until the leader is killed.
     network.set_way(
@@ -518,7 +522,8 @@ fn append_command_stores_exactly_the_lines_before_one_that_is_refused() -> TestR
     // The node refuses the first size, and the command itself refuses the second.
     for bytes in [100_000, 9 << 20] {
         let voter = voter().setting("quorate.frame.max.bytes=65536").start()?;
-        let (good, file) = ("good\n".repeat(3000), voter.directory().join("input"));
+        let good = "good\n".repeat(3000);
+        let file = voter.directory().join("input");
         std::fs::write(&file, format!("{good}{}\n{good}", "x".repeat(bytes)))?;
         let output = voter
             .client(&["append"])

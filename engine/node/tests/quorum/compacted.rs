@@ -34,9 +34,10 @@ fn updates(round: u32, state: &mut State) -> Vec<u8> {
             value: Some(&*value).filter(|_| !is_deleted),
             headers: &[],
         });
-        match is_deleted {
-            true => state.remove(&key),
-            false => state.insert(key, value),
+        if is_deleted {
+            state.remove(&key);
+        } else {
+            state.insert(key, value);
         };
     }
     builder.build()
@@ -65,7 +66,8 @@ fn append(voters: &Voters, rounds: std::ops::Range<u32>, state: &mut State) {
 /// Consumes the whole log, and returns the resulting state and the number of records read.
 fn state_read(bootstrap: &str) -> (State, usize) {
     let mut state = State::new();
-    let (mut count, mut last) = (0, -1);
+    let mut count = 0;
+    let mut last = -1;
     for record in read_all(bootstrap) {
         assert!(record.offset > last, "{} after {last}", record.offset);
         (count, last) = (count + 1, record.offset);

@@ -41,7 +41,8 @@ pub fn files(voters: &Voters, id: i32, extension: &str) -> Vec<PathBuf> {
 /// Flips a bit of a file in place.
 pub fn flip(path: &PathBuf, position: u64) {
     let file = OpenOptions::new().read(true).write(true).open(path);
-    let (file, mut byte) = (file.expect("a file"), [0]);
+    let file = file.expect("a file");
+    let mut byte = [0];
     file.read_exact_at(&mut byte, position).expect("a byte");
     let written = file.write_all_at(&[byte[0] ^ 1], position);
     written.expect("a changed byte");

@@ -111,7 +111,8 @@ fn log_without_a_history_id_is_not_repaired_from_a_voter_that_has_one() -> TestR
 
 #[test]
 fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestResult {
-    let (mut own, other) = (voters(1).start()?, scratch_dir());
+    let mut own = voters(1).start()?;
+    let other = scratch_dir();
     put(&own, 0..200);
     let export = |voters: &Voters, to: &Path| {
         let mut command = voters.client(&["checkpoint"]);
@@ -121,7 +122,8 @@ fn export_or_foreign_snapshot_in_the_log_directory_prevents_startup() -> TestRes
     assert_refused(&export(&own, &own.log_dir(1)), &["keeps its log there"]);
     let exported = PathBuf::from(export(&own, other.path()).expect_success().trim());
     let name = exported.file_name().expect("a name");
-    let (backup, restored) = (other.path().join("backup"), other.path().join("restored"));
+    let backup = other.path().join("backup");
+    let restored = other.path().join("restored");
     let mut save = own.client(&["snapshot", "save"]);
     save.arg(&backup);
     run(save, "", WAIT_LIMIT).expect_success();

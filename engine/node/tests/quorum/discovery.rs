@@ -51,7 +51,8 @@ fn forward(from: &TcpStream, to: &TcpStream) {
 
 /// Moves a voter's listeners to `host` at its next start.
 fn move_to(voters: &mut Voters, id: i32, host: &str) -> TestResult {
-    let (client, peer) = (voters.port(id), voters.port(id) + 100);
+    let client = voters.port(id);
+    let peer = voters.port(id) + 100;
     let listeners = format!("CLIENT://{host}:{client},CONTROLLER://{host}:{peer}");
     voters.set(id, &format!("listeners={listeners}"))?;
     Ok(())
@@ -87,7 +88,8 @@ fn observed_end(voters: &Voters, id: i32) -> Option<Offset> {
 #[test]
 fn observer_finds_the_leader_through_an_address_of_any_node() -> TestResult {
     let mut voters = fault_voters(3).observers(2).configure()?;
-    let (nobody, anybody) = (voters.free_port(0), voters.free_port(1));
+    let nobody = voters.free_port(0);
+    let anybody = voters.free_port(1);
     for (id, known) in [
         (4, format!("127.0.0.1:{nobody},127.0.0.1:{anybody}")),
         (5, format!("127.0.0.1:{nobody}")),
@@ -169,7 +171,8 @@ fn clients_are_directed_to_the_leaders_current_address() -> TestResult {
     all_know(&voters, 2, "127.0.0.1");
     all_know(&voters, 1, "127.0.0.1");
     voters.stop(2)?;
-    let (client, peer) = (voters.port(2), voters.peer_address(2));
+    let client = voters.port(2);
+    let peer = voters.peer_address(2);
     let listeners = format!("listeners=CLIENT://127.0.0.12:{client},CONTROLLER://{peer}");
     voters.set(2, &listeners)?;
     voters.restart(2)?;

@@ -31,10 +31,8 @@ fn acl_change_fails_while_a_static_leader_refuses_a_node_with_its_id() -> TestRe
     let voters = &mut secured.voters;
     let leader = voters.leader()?.leader_id;
     voters.stop(3)?;
-    let (meta, setting) = (
-        voters.data_dir(3).join("meta.properties"),
-        format!("node.id={leader}"),
-    );
+    let meta = voters.data_dir(3).join("meta.properties");
+    let setting = format!("node.id={leader}");
     fs::write(
         &meta,
         fs::read_to_string(&meta)?.replace("node.id=3", &setting),

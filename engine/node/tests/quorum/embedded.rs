@@ -78,8 +78,11 @@ fn clients_see_the_commands_and_append_only_admitted_records() {
 
 #[test]
 fn backup_under_load_restores_the_state_at_its_end_offset() {
-    let (old, new) = (Quorum::of(3), Quorum::of(3));
-    let (nodes, backup, is_saved) = (old.start_all(), old.dir(9), AtomicBool::new(false));
+    let old = Quorum::of(3);
+    let new = Quorum::of(3);
+    let nodes = old.start_all();
+    let backup = old.dir(9);
+    let is_saved = AtomicBool::new(false);
     fill(&nodes[0]);
     let propose = || commit(&nodes[1], vec![0; 2000]);
     let mut applied = vec![propose()];
@@ -118,9 +121,11 @@ fn backup_under_load_restores_the_state_at_its_end_offset() {
 #[test]
 fn backup_without_a_snapshot_is_replayed_once_per_restore() {
     let old = Quorum::of(1);
-    let (node, backup) = (old.start(0, None), old.dir(9));
+    let node = old.start(0, None);
+    let backup = old.dir(9);
     assert_eq!([add(&node), add(&node)], [1, 2]);
-    let (from, to) = (old.address(0), backup.display());
+    let from = old.address(0);
+    let to = backup.display();
     let save = format!("snapshot|save|--bootstrap-controller={from}|{to}");
     run(&save, "").expect_success();
     let mut used = 0;
@@ -249,7 +254,8 @@ fn state_machine_files_ahead_of_a_recovered_log_are_refused() {
 
 #[test]
 fn acls_are_hidden_from_state_readers_but_included_in_the_backup() {
-    let (old, new) = (Quorum::of(1), Quorum::of(1));
+    let old = Quorum::of(1);
+    let new = Quorum::of(1);
     let secured = |config: Config| {
         let authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
         (config.set("authorizer.class.name", authorizer)).set("super.users", "User:ANONYMOUS")

@@ -59,7 +59,8 @@ impl Member {
             let joined: JoinGroupResponse = call(port, request.clone());
             (joined.error_code, joined)
         });
-        let (id, generation) = (joined.member_id, joined.generation_id);
+        let id = joined.member_id;
+        let generation = joined.generation_id;
         let member = Self { id, generation };
         assert_eq!(member.sync(voters, ASSIGNMENT), ASSIGNMENT);
         member
@@ -118,9 +119,10 @@ impl Member {
 
 fn replace_leader(voters: &mut Voters, is_graceful: bool) -> TestResult {
     let old = voters.leader()?;
-    match is_graceful {
-        true => voters.stop(old.leader_id)?,
-        false => voters.kill(old.leader_id)?,
+    if is_graceful {
+        voters.stop(old.leader_id)?;
+    } else {
+        voters.kill(old.leader_id)?;
     }
     voters.leader_after(old.leader_epoch)?;
     voters.restart(old.leader_id)?;

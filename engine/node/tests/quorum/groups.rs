@@ -160,7 +160,8 @@ fn committed_offset_survives_the_loss_of_each_node_and_a_stop_of_all() -> TestRe
 fn offset_commit_without_a_majority_is_unacknowledged_and_undone_by_truncation() -> TestResult {
     let mut voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let old = voters.leader()?;
-    let (port, others) = (voters.port(old.leader_id), voters.others(old.leader_id));
+    let port = voters.port(old.leader_id);
+    let others = voters.others(old.leader_id);
     assert_eq!(commit_offset(port, "g", 1), ErrorCode::NONE);
     assert_eq!(
         commit_offset(voters.port(others[0]), "g", 7),

@@ -56,7 +56,8 @@ fn lost_acl_file_grants_no_access_and_a_lost_users_file_is_not_recreated() -> Te
     secured
         .voters
         .set(1, "allow.everyone.if.no.acl.found=true")?;
-    let (dir, kept) = (secured.voters.data_dir(1), secured.file("acls.txt"));
+    let dir = secured.voters.data_dir(1);
+    let kept = secured.file("acls.txt");
     secured.voters.stop(1)?;
     fs::copy(dir.join("acls.txt"), &kept)?;
     fs::remove_file(dir.join("acls.txt"))?;
@@ -156,7 +157,8 @@ fn voter_with_a_new_disk_leads_only_after_its_security_files_are_copied() -> Tes
         !copy(&secured.voters.address(1)).status.success(),
         "it has no TLS"
     );
-    let (meta, mut stranger) = (Meta::read(&dir)?, Meta::read(&dir)?.expect("a directory"));
+    let meta = Meta::read(&dir)?;
+    let mut stranger = Meta::read(&dir)?.expect("a directory");
     stranger.cluster_id = "AAAAAAAAAAAAAAAAAAAABw".to_owned();
     stranger.write(&dir, 0)?;
     assert_refused(&copy(&secured.voters.peer_address(1)), &["another cluster"]);
@@ -195,10 +197,8 @@ fn node_that_lacks_the_authorizer_of_the_voters_is_locked_and_becomes_no_voter()
     )
     .expect_success();
     secured.voters.stop(3)?;
-    let (dir, config) = (
-        secured.voters.data_dir(3),
-        secured.voters.config(3).to_owned(),
-    );
+    let dir = secured.voters.data_dir(3);
+    let config = secured.voters.config(3).to_owned();
     fs::remove_file(dir.join("quorate-security"))?;
     fs::remove_file(dir.join("quorate-enforced"))?;
     fs::remove_file(secured.voters.log_dir(3).join("quorate-enforced"))?;
@@ -293,7 +293,8 @@ fn unprivileged_user_sees_the_cluster_and_a_wrong_password_is_delayed() -> TestR
 
     let wrong = secured.file("wrong.properties");
     fs::write(&wrong, secured.settings(PLAIN).replace("secret", "guess"))?;
-    let (wrong, begun) = (ClientSecurity::from_file(&wrong)?, Instant::now());
+    let wrong = ClientSecurity::from_file(&wrong)?;
+    let begun = Instant::now();
     let error = connect(&secured, 1, &wrong)
         .err()
         .expect("a refusal")

@@ -66,7 +66,8 @@ fn reformatted_initial_voter_is_not_followed() -> TestResult {
     let new = stored_history(&voters, 1);
     voters.start(2)?;
     voters.start(3)?;
-    let (old, new) = (format!("{old:016x}"), format!("{new:016x}"));
+    let old = format!("{old:016x}");
+    let new = format!("{new:016x}");
     for id in 1..=3 {
         voters.wait_for_log(id, &["another history", &old, &new, "format them"]);
     }

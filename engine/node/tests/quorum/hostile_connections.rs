@@ -565,7 +565,8 @@ fn file_descriptors_are_reserved_for_the_log_and_reclaimed_from_clients() -> Tes
 
 fn fill_descriptors(host: &Host, door: &Door, limit: u64) -> TestResult {
     let voter = host.voter();
-    let (address, peers) = (voter.address(1), Door::from(&voter.peer_address(1)));
+    let address = voter.address(1);
+    let peers = Door::from(&voter.peer_address(1));
     let pid = pid(voter);
     let base = descriptors(pid);
     let mut client = RawClient::connect(&address).expect("a connection");

@@ -213,10 +213,8 @@ fn first_batch_of_a_new_producer_is_not_overtaken_after_producer_evictions() -> 
         let (voters, id) = (&voters, init(&voters, 1, None).id);
         assert_eq!(Producer { voters, id }.send(0, 0).0, 0);
     }
-    let (id, next) = (
-        init(&voters, 1, None).id,
-        voters.leader()?.leader_id % 3 + 1,
-    );
+    let id = init(&voters, 1, None).id;
+    let next = voters.leader()?.leader_id % 3 + 1;
     let mut client = RawClient::connect(&voters.address(next))?;
     let mut send = |sequence| {
         let batch = numbered_batch(b"value", id, 0, sequence);

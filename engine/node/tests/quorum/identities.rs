@@ -94,7 +94,8 @@ fn process_with_a_copied_data_directory_is_refused_while_the_voter_lives() -> Te
     let voter = leader % 3 + 1;
     voters.wait_until_caught_up(voter)?;
     voters.stop(voter)?;
-    let (from, to) = (voters.data_dir(voter), voters.data_dir(4));
+    let from = voters.data_dir(voter);
+    let to = voters.data_dir(4);
     fs::remove_dir_all(&to)?;
     let copied = Command::new("cp").arg("-a").args([&from, &to]).status()?;
     assert!(copied.success());

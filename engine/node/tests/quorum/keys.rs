@@ -67,19 +67,15 @@ async fn one_of_100_writers_wins_and_appends_are_stored_once_across_a_failover()
     };
     let mut producer = client_with(&voters, options).await?;
     let mut watch = client.watch("key", None).await?;
-    let (first, leader) = (
-        client.put("key", "first").await?,
-        voters.leader()?.leader_id,
-    );
+    let first = client.put("key", "first").await?;
+    let leader = voters.leader()?.leader_id;
     voters
         .others(leader)
         .into_iter()
         .try_for_each(|id| voters.pause(id))?;
     let write = |number: u8| {
-        let (client, write) = (
-            client.clone(),
-            Write::put("key", [number]).only_if(Condition::Offset(first)),
-        );
+        let client = client.clone();
+        let write = Write::put("key", [number]).only_if(Condition::Offset(first));
         tokio::spawn(async move { client.write(&[write]).await })
     };
     let writers: Vec<_> = (0..100).map(write).collect();
@@ -128,10 +124,8 @@ async fn write_without_a_majority_has_an_unknown_outcome_and_an_unsent_write_fai
         deadline: s(3),
         ..ClientOptions::default()
     };
-    let (client, leader) = (
-        client_with(&voters, options.clone()).await?,
-        voters.leader()?.leader_id,
-    );
+    let client = client_with(&voters, options.clone()).await?;
+    let leader = voters.leader()?.leader_id;
     let unused = client_with(&voters, options).await?;
     let others = voters.others(leader);
     voters.kill(others[0])?;
@@ -212,7 +206,8 @@ async fn keys_outlive_compaction_and_a_restore_and_a_late_watch_must_list_again(
 
 #[tokio::test]
 async fn key_reads_work_with_a_login_and_need_read_permission() -> TestResult {
-    let (secured, way) = (Secured::start(1)?, Login::Login("SCRAM-SHA-256"));
+    let secured = Secured::start(1)?;
+    let way = Login::Login("SCRAM-SHA-256");
     let command =
         |arguments: &[&str]| TestResult::Ok(run(secured.client(way, arguments)?, "", WAIT_LIMIT));
     command(&["quorum", "policy", "--set", "conditions=on"])?.expect_success();

@@ -23,7 +23,8 @@ fn a_node_that_is_killed_while_it_recovers_loses_nothing() -> TestResult {
 
     let opened = |log: &str| log.matches("log opened").count();
     // Measure an uninterrupted recovery, so that the kills can be spread across its duration.
-    let (before, started) = (opened(&voter.log(1)), Instant::now());
+    let before = opened(&voter.log(1));
+    let started = Instant::now();
     voter.start(1)?;
     wait_for("a recovery", || {
         (opened(&voter.log(1)) > before).then_some(())

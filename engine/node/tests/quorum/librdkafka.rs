@@ -247,7 +247,8 @@ fn append_tail_and_describe_see_one_log() -> TestResult {
     let seen: Vec<_> = tailed
         .iter()
         .map(|record| {
-            let (offset, value) = (record["offset"].as_i64(), record["value"].as_str());
+            let offset = record["offset"].as_i64();
+            let value = record["value"].as_str();
             (offset.unwrap(), value.unwrap(), record["key"].as_str())
         })
         .collect();

@@ -332,7 +332,8 @@ fn clients_are_not_sent_to_a_listener_that_a_node_has_removed() -> TestResult {
         voters.set(id, &listeners(&voters, id, 3))?;
     }
     voters.start_all()?;
-    let (port, controller) = (voters.port(1), voters.peer_address(1));
+    let port = voters.port(1);
+    let controller = voters.peer_address(1);
     let wait_until_listed = |host: &str, is_listed: bool| {
         wait_for("node 1 knows the listeners of node 3", || {
             let request = MetadataRequest::default().into();

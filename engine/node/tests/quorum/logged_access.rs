@@ -262,7 +262,8 @@ fn topic_reader_sees_no_credentials_and_its_backup_grants_no_access() -> TestRes
         secured.voters.restart(1)?;
     }
 
-    let (whole, partial) = (secured.file("whole"), secured.file("partial"));
+    let whole = secured.file("whole");
+    let partial = secured.file("partial");
     save(&secured.voters, &whole);
     let by_reader = secured.client(SCRAM, &["snapshot", "save", &partial.to_string_lossy()])?;
     let said = run(by_reader, "", WAIT_LIMIT).expect_success();
@@ -436,7 +437,8 @@ fn full_access_tables_refuse_entries_and_replicate_to_a_new_disk_by_snapshot() -
     let mut secured = Secured::format(voters(3).detection(FailureDetection::Fixed).setting(SMALL))?;
     let credential = Credential::of_password(Hash::Sha256, "secret");
     let read = |name: &str| fs::read_to_string(secured.voters.data_dir(1).join(name));
-    let (mut users, mut lines) = (read("users.txt")?, read("acls.txt")?);
+    let mut users = read("users.txt")?;
+    let mut lines = read("acls.txt")?;
     for number in 1..20_000 {
         writeln!(users, "SCRAM-SHA-256 {credential} user-{number}")?;
     }
@@ -506,7 +508,8 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
     let mut secured = Secured::of(voters_running(release(THIRD)))?;
     let stranger = secured.settings(SCRAM).replace(PASSWORD, "wrong");
     fs::write(secured.file("stranger"), stranger)?;
-    let (servers, own) = (secured.bootstrap(SCRAM), secured.settings_file(SCRAM)?);
+    let servers = secured.bootstrap(SCRAM);
+    let own = secured.settings_file(SCRAM)?;
     let stranger = secured.file("stranger");
     let as_user = |words: &str, settings: &Path| {
         let words = format!(
@@ -517,7 +520,8 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
     };
     let backup = secured.file("backup").display().to_string();
     let save = ["snapshot", "save", &backup];
-    let (appended, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let appended = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     thread::scope(|scope| -> TestResult {
         let _end = EndOfLoad(&is_over);
         let load = scope.spawn(|| {
@@ -578,7 +582,8 @@ fn secured_quorum_of_the_third_release_upgrades_and_imports_acls_under_load() ->
 
 #[test]
 fn new_quorum_imports_its_security_files_and_a_new_disk_needs_none() -> TestResult {
-    let (mut nodes, dir) = (Started::new(3)?, scratch_dir());
+    let mut nodes = Started::new(3)?;
+    let dir = scratch_dir();
     let path = |name: &str| dir.path().join(name).display().to_string();
     let login = |user: &str, password: &str| {
         format!(

@@ -114,9 +114,10 @@ fn change_voter(voters: &Voters, verb: &str, id: i32, count: usize) {
         let command = voters.client(&["quorum", verb, "--id", &id.to_string()]);
         let finished = run(command, "", WAIT_LIMIT);
         eprint!("{}", finished.stderr);
-        let leader = match finished.status.success() {
-            true => voters.leader(),
-            false => voters.leader_after(epoch),
+        let leader = if finished.status.success() {
+            voters.leader()
+        } else {
+            voters.leader_after(epoch)
         };
         let leader = leader.expect("the command succeeds, or an election interrupts it");
         (leader.current_voters.len() == count).then_some(())

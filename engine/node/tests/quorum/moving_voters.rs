@@ -22,7 +22,9 @@ fn rounds() -> usize {
 /// Starts a thread that measures the longest interval between two acknowledgements.
 fn longest_wait(acked: impl Fn() -> i64 + Send + 'static) -> Background<Duration> {
     Background::start(move |stop| {
-        let (mut last, mut since, mut longest) = (acked(), Instant::now(), Duration::ZERO);
+        let mut last = acked();
+        let mut since = Instant::now();
+        let mut longest = Duration::ZERO;
         while !stop.load(Ordering::Acquire) {
             // This is the resolution of the measurement.
             pause(Duration::from_millis(2));
@@ -79,7 +81,9 @@ fn voters_move_and_return_while_nodes_are_killed_and_no_record_is_lost() -> Test
     let load = Load::start(&bootstrap, 1);
     load.wait_for_acks(100);
     let waits = longest_wait(load.newest_acked());
-    let (mut chance, mut kills, mut round) = (0x9e37_79b9_u32, 0, 0);
+    let mut chance = 0x9e37_79b9_u32;
+    let mut kills = 0;
+    let mut round = 0;
     let mut target = [1, 2, 3];
     let mut deadline = Instant::now() + WAIT_LIMIT;
     loop {

@@ -55,7 +55,8 @@ pub fn voters_running(program: impl Into<PathBuf>) -> VotersBuilder {
 }
 
 fn rolling_upgrade_under_load(commit: &str) -> TestResult {
-    let (old, new) = (release(commit), Path::new(QUORATE));
+    let old = release(commit);
+    let new = Path::new(QUORATE);
     let mut voters = voters_running(&old).start()?;
     voters.append("first\n")?;
     let mut tail = Command::new(new);
@@ -165,7 +166,8 @@ pub fn embedded_upgrade_and_downgrade(commit: &str) -> TestResult {
     let mut upgraded = Vec::new();
     for id in 1..=3 {
         cluster.kill(id)?;
-        let (dir, voters) = (dir.clone(), voters.clone());
+        let dir = dir.clone();
+        let voters = voters.clone();
         upgraded.push(Background::start(move |is_stopped| {
             count(&dir, id, &voters, is_stopped)
         }));
@@ -198,7 +200,8 @@ fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() 
         command.args(["list", "app/", "--bootstrap-server", &voter.bootstrap()]);
         run(command, "", WAIT_LIMIT).expect_success()
     };
-    let (new, old) = (Path::new(QUORATE), release(THIRD));
+    let new = Path::new(QUORATE);
+    let old = release(THIRD);
     let listed = list(&voter, new);
     assert_eq!(listed.lines().count(), 2);
     assert_eq!(list(&voter, &old), listed);
@@ -209,7 +212,9 @@ fn list_has_the_same_result_if_the_client_or_the_node_is_of_the_third_release() 
 
 #[test]
 fn voter_set_moves_into_the_log_only_when_no_voter_can_downgrade() -> TestResult {
-    let (first, second, new) = (release(FIRST), release(SECOND), Path::new(QUORATE));
+    let first = release(FIRST);
+    let second = release(SECOND);
+    let new = Path::new(QUORATE);
     let mut voters = fixed_voters(3)
         .detection(FailureDetection::Fixed)
         .observers(2)
@@ -339,7 +344,8 @@ fn assert_kept(voters: &mut Voters, records: usize) -> TestResult {
 
 #[test]
 fn restored_voter_does_not_erase_voters_without_a_history_id() -> TestResult {
-    let (mut voters, dir) = (older_quorum()?, scratch_dir());
+    let mut voters = older_quorum()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup").display().to_string();
     voters.append("kept\n")?;
     run_client(&voters, &["snapshot", "save", &backup]);
@@ -442,7 +448,8 @@ fn last_intact_voter_of_an_older_release_keeps_its_log_despite_two_wiped_voters(
 
 #[test]
 fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
-    let (mut voters, dir) = (older_quorum()?, scratch_dir());
+    let mut voters = older_quorum()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup").display().to_string();
     voters.append("kept\n")?;
     let mut save = Command::new(release(SECOND));
@@ -456,7 +463,8 @@ fn readers_reach_the_end_of_a_backup_of_the_second_release() -> TestResult {
 
 #[test]
 fn conditional_writes_are_enabled_only_when_every_voter_supports_them() -> TestResult {
-    let (old, new) = (release(SECOND), Path::new(QUORATE));
+    let old = release(SECOND);
+    let new = Path::new(QUORATE);
     let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
     switch(&mut voters, 2, &old)?;
     ensure_leader(&voters, 2);

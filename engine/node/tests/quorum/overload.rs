@@ -85,10 +85,12 @@ fn a_thousand_producers_at_full_speed_are_slowed_down_and_none_is_dropped() -> T
     let voters = voters(3).detection(FailureDetection::Fixed).start()?;
     let before = voters.leader()?;
     let address = voters.address(before.leader_id);
-    let (tally, stop) = (Arc::new(Tally::default()), Arc::new(AtomicBool::new(false)));
+    let tally = Arc::new(Tally::default());
+    let stop = Arc::new(AtomicBool::new(false));
     let threads: Vec<JoinHandle<io::Result<()>>> = (0..THREADS)
         .map(|_| {
-            let (tally, stop) = (Arc::clone(&tally), Arc::clone(&stop));
+            let tally = Arc::clone(&tally);
+            let stop = Arc::clone(&stop);
             let address = address.clone();
             thread::spawn(move || drive(&address, &tally, &stop))
         })

@@ -70,7 +70,8 @@ impl AuthorizedNodes {
         fs::create_dir(self.nodes.dir(id))?;
         fs::write(self.nodes.dir(id).join("acls.txt"), rule)?;
         let peers = format!("{},{}", self.nodes.peer(1), self.nodes.peer(2));
-        let (config, own) = (self.config(id), self.nodes.peer(id));
+        let config = self.config(id);
+        let own = self.nodes.peer(id);
         self.nodes.start_with(
             id,
             &[
@@ -233,7 +234,8 @@ fn restored_node_enforces_access_control_before_its_records_arrive() -> TestResu
     let backup = quorum.files.path().join("backup").display().to_string();
     quorum.nodes.until_done(&["snapshot", "save", &backup]);
     quorum.nodes.stop(1);
-    let (dir, config) = (quorum.nodes.dir(1), quorum.config(9));
+    let dir = quorum.nodes.dir(1);
+    let config = quorum.config(9);
     fs::copy(dir.join("commands.properties"), &config)?;
     fs::remove_dir_all(&dir)?;
     let format = [
@@ -286,7 +288,8 @@ fn deny_rule_missing_from_the_log_is_reported_as_a_problem() -> TestResult {
 
 /// Starts a single voter that requires certificates. Also returns its files and its configuration.
 fn with_certificates() -> TestResult<(Started, TempDir, String)> {
-    let (mut nodes, files) = (Started::new(1)?, scratch_dir());
+    let mut nodes = Started::new(1)?;
+    let files = scratch_dir();
     let dir = files.path().display().to_string();
     quorate(
         &["certs", "--dir", &dir, "--node", "n1,127.0.0.1"],
@@ -388,7 +391,8 @@ fn a_backup_remembers_that_its_quorum_required_certificates() -> TestResult {
 fn new_unauthenticated_node_stops_and_records_that_its_quorum_needs_certificates() -> TestResult {
     let (nodes, _files, config) = with_certificates()?;
     for (id, listener) in [(2, "client"), (3, "controller")] {
-        let (leader, own) = (nodes.peer(1), nodes.peer(id));
+        let leader = nodes.peer(1);
+        let own = nodes.peer(id);
         let open = format!("listener.name.{listener}.ssl.client.auth=none");
         let flags = [
             "--config",
@@ -424,7 +428,8 @@ fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer(
             "super.users=User:CN=n1",
         ],
     );
-    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let leader = nodes.peer(1);
+    let own = nodes.peer(2);
     let open = "listener.name.controller.ssl.client.auth=none";
     let flags = [
         "--config",
@@ -447,7 +452,8 @@ fn a_new_node_with_an_open_peer_port_stops_even_if_it_also_lacks_the_authorizer(
 fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() -> TestResult {
     let (mut nodes, files, config) = with_certificates()?;
     let client = files.path().join("client").display().to_string();
-    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let leader = nodes.peer(1);
+    let own = nodes.peer(2);
     let open = [
         "--config",
         &config,
@@ -475,7 +481,8 @@ fn an_unchanged_node_restarts_after_a_voter_has_closed_its_last_open_listener() 
 #[test]
 fn node_without_tls_reports_a_peer_that_uses_tls() -> TestResult {
     let (mut nodes, _files, _) = with_certificates()?;
-    let (leader, own) = (nodes.peer(1), nodes.peer(2));
+    let leader = nodes.peer(1);
+    let own = nodes.peer(2);
     nodes.start_with(2, &["--join", &leader, "--listen-peers", &own]);
     nodes.wait_for("the peer and the remedy in /readyz", || {
         let body = get(&nodes.admin(2), "/readyz").ok()?.body;

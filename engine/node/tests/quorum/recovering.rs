@@ -247,7 +247,8 @@ fn consumer_that_was_ahead_of_the_survivor_gets_every_new_record() -> TestResult
     assert!(said.contains(LOSS_WARNING), "{said}");
 
     // Simulate an interruption while the new files are being moved into place.
-    let (log, new) = (voters.log_dir(2), voters.log_dir(2).join("recover-new"));
+    let log = voters.log_dir(2);
+    let new = voters.log_dir(2).join("recover-new");
     fs::create_dir(&new)?;
     for name in ["partition.metadata", "quorum-state"] {
         fs::rename(log.join(name), new.join(name))?;
@@ -314,7 +315,8 @@ fn recovery_prefers_an_intact_log_to_an_equally_long_damaged_one() -> TestResult
     for id in [others[0], others[1], leader] {
         voters.stop(id)?;
     }
-    let (sound, damaged) = (others[0], others[1]);
+    let sound = others[0];
+    let damaged = others[1];
     let segment = voters.log_dir(damaged).join("00000000000000000000.log");
     let mut bytes = fs::read(&segment)?;
     let at = bytes.windows(4).position(|word| word == b"kept");
@@ -371,9 +373,10 @@ fn assert_recovers(name: &str, harm: impl Fn(&Path) -> io::Result<()>) -> TestRe
     for is_killed in [false, true] {
         let mut voter = fixed_voter().start()?;
         voter.append(&lines("kept", 3))?;
-        match is_killed {
-            true => voter.kill(1)?,
-            false => voter.stop(1)?,
+        if is_killed {
+            voter.kill(1)?;
+        } else {
+            voter.stop(1)?;
         }
         let file = voter.log_dir(1).join(name);
         assert!(file.exists() || is_killed, "{name}");
@@ -408,9 +411,12 @@ fn sole_voter_is_recoverable_with_any_state_file_empty() -> TestResult {
 #[test]
 fn sole_voter_is_recoverable_with_any_state_file_missing() -> TestResult {
     for name in SMALL_FILES {
-        assert_recovers(name, |file| match file.exists() {
-            true => fs::remove_file(file),
-            false => Ok(()),
+        assert_recovers(name, |file| {
+            if file.exists() {
+                fs::remove_file(file)
+            } else {
+                Ok(())
+            }
         })?;
     }
     Ok(())

@@ -125,7 +125,8 @@ pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult
     )];
     let read = quorate_client::run(async {
         let mut client = Client::connect(&bootstrap, ListenerKind::Client).await?;
-        let (mut next, mut read) = (Offset(from), Vec::new());
+        let mut next = Offset(from);
+        let mut read = Vec::new();
         loop {
             let fetched = client.fetch(next, 0, 1 << 20).await?;
             next = read_records(&fetched, next, |record| {
@@ -158,7 +159,8 @@ pub fn assert_all_read(voters: &Voters, from: i64, expected: &str) -> TestResult
 
 #[test]
 fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 100))?;
     assert!(commit_offset(voters.port(1), "g", 17).is_none());
@@ -217,13 +219,11 @@ fn consumer_that_was_ahead_of_the_backup_gets_every_new_record() -> TestResult {
 
 #[test]
 fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
-    let (mut voters, dir) = (
-        fixed_voters(3)
-            .detection(FailureDetection::Fixed)
-            .setting(SMALL)
-            .start()?,
-        scratch_dir(),
-    );
+    let mut voters = fixed_voters(3)
+        .detection(FailureDetection::Fixed)
+        .setting(SMALL)
+        .start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     set_compact(&voters, "0");
     put(&voters, "stays", Some(b"old"))?;
@@ -259,7 +259,8 @@ fn static_voters_keep_the_policy_of_their_backup() -> TestResult {
 
 #[test]
 fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append("saved\n")?;
     save(&voters, &backup);
@@ -273,7 +274,8 @@ fn restored_directory_has_the_version_that_the_first_release_refuses() -> TestRe
 
 #[test]
 fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     upgrade(&voters);
     voters.append(&lines("old", 20))?;
@@ -293,7 +295,8 @@ fn consumer_that_had_read_all_removed_records_continues_after_a_restore() -> Tes
 
 #[test]
 fn consumer_that_had_read_all_restored_records_continues_after_they_expire() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append(&lines("old", 20))?;
     let position = voters.leader()?.high_watermark.0;
@@ -340,7 +343,8 @@ struct Hold {
 fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
     fn pass(mut client: TcpStream, to: &str, hold: &Hold) -> io::Result<()> {
         let mut server = TcpStream::connect(to)?;
-        let (mut responses, mut back) = (server.try_clone()?, client.try_clone()?);
+        let mut responses = server.try_clone()?;
+        let mut back = client.try_clone()?;
         thread::spawn(move || io::copy(&mut responses, &mut back));
         let mut size = [0; 4];
         while client.read_exact(&mut size).is_ok() {
@@ -357,7 +361,8 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
     let hold = Arc::clone(hold);
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
-            let (to, hold) = (to.clone(), Arc::clone(&hold));
+            let to = to.clone();
+            let hold = Arc::clone(&hold);
             thread::spawn(move || pass(client, &to, &hold));
         }
     });
@@ -365,8 +370,10 @@ fn relay(listener: TcpListener, to: String, hold: &Arc<Hold>) {
 
 fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
     let mut voters = voter().setting(SMALL).configure()?;
-    let (listener, hold) = (TcpListener::bind("127.0.0.1:0")?, Arc::<Hold>::default());
-    let (front, peer) = (listener.local_addr()?, voters.peer_address(1));
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let hold = Arc::<Hold>::default();
+    let front = listener.local_addr()?;
+    let peer = voters.peer_address(1);
     voters.set(
         1,
         &format!("advertised.listeners=CLIENT://{front},CONTROLLER://{peer}"),
@@ -379,8 +386,10 @@ fn compacted_behind_relay() -> TestResult<(Voters, Arc<Hold>)> {
 
 #[test]
 fn backup_and_checkpoint_complete_although_their_last_records_are_compacted() -> TestResult {
-    let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
-    let (to, backup) = (dir.path().to_string_lossy(), dir.path().join("backup"));
+    let (voters, hold) = compacted_behind_relay()?;
+    let dir = scratch_dir();
+    let to = dir.path().to_string_lossy();
+    let backup = dir.path().join("backup");
     let backup = backup.to_string_lossy();
     for arguments in [["snapshot", "save", &backup], ["checkpoint", "--to", &to]] {
         let last = put(&voters, "moved", Some(b"before"))?;
@@ -410,7 +419,8 @@ fn backup_and_checkpoint_complete_although_their_last_records_are_compacted() ->
 
 #[test]
 fn backup_fails_if_tombstone_retention_is_shortened_while_it_runs() -> TestResult {
-    let ((voters, hold), dir) = (compacted_behind_relay()?, scratch_dir());
+    let (voters, hold) = compacted_behind_relay()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     put(&voters, "deleted", Some(b"value"))?;
     hold.is_on.store(true, SeqCst);
@@ -433,7 +443,8 @@ fn backup_fails_if_tombstone_retention_is_shortened_while_it_runs() -> TestResul
 
 #[test]
 fn backup_of_a_restored_quorum_without_new_records_keeps_the_offset_gap() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     voters.append(&lines("saved", 10))?;
     let mut starts = Vec::new();
     for name in ["first", "second"] {
@@ -448,7 +459,8 @@ fn backup_of_a_restored_quorum_without_new_records_keeps_the_offset_gap() -> Tes
 
 #[test]
 fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -> TestResult {
-    let (voters, dir) = (voter().start()?, scratch_dir());
+    let voters = voter().start()?;
+    let dir = scratch_dir();
     let [file, link, lock] = ["file", "link", "file.lock"].map(|name| dir.path().join(name));
     fs::write(&file, "old")?;
     std::os::unix::fs::symlink(&file, &link)?;
@@ -473,7 +485,8 @@ fn snapshot_save_follows_symlinks_and_avoids_a_file_that_another_save_writes() -
 /// The configuration file that `quorate start` writes for other commands has no security settings.
 #[test]
 fn restored_node_without_its_acls_is_locked_even_if_formatted_without_authorizer() -> TestResult {
-    let (mut voter, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voter = fixed_voter().start()?;
+    let dir = scratch_dir();
     voter.append("secret\n")?;
     let backup = dir.path().join("backup").display().to_string();
     run_client(&voter, &["snapshot", "save", &backup]);

@@ -26,17 +26,16 @@ fn snapshots(voters: &Voters, id: i32) -> TestResult<usize> {
 #[test]
 fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
     for count in [1, 3] {
-        let (mut voters, dir) = (
-            fixed_voters(count)
-                .detection(FailureDetection::Fixed)
-                .start()?,
-            scratch_dir(),
-        );
+        let mut voters = fixed_voters(count)
+            .detection(FailureDetection::Fixed)
+            .start()?;
+        let dir = scratch_dir();
         let backup = dir.path().join("backup");
         voters.append(&lines("saved", 10))?;
         save(&voters, &backup);
         let saved = read_all(&voters.bootstrap());
-        let (mut used, mut histories) = (0, Vec::new());
+        let mut used = 0;
+        let mut histories = Vec::new();
         for _ in 0..3 {
             restore(&mut voters, &backup)?;
             let first = put(&voters, "lock", Some(b"holder"))?;
@@ -57,10 +56,8 @@ fn later_restore_reuses_no_offset_or_epoch_of_an_earlier_one() -> TestResult {
 
 #[test]
 fn late_voter_adopts_the_offset_gap_of_its_quorum() -> TestResult {
-    let (mut voters, dir) = (
-        fixed_voters(3).detection(FailureDetection::Fixed).start()?,
-        scratch_dir(),
-    );
+    let mut voters = fixed_voters(3).detection(FailureDetection::Fixed).start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;
     save(&voters, &backup);
@@ -92,7 +89,8 @@ fn late_voter_adopts_the_offset_gap_of_its_quorum() -> TestResult {
 
 #[test]
 fn explicit_offset_gap_gives_a_fixed_start_offset_and_epoch() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
     let backup = dir.path().join("backup");
     voters.append(&lines("saved", 10))?;
     let before = voters.leader()?;
@@ -110,11 +108,10 @@ fn explicit_offset_gap_gives_a_fixed_start_offset_and_epoch() -> TestResult {
 
 #[test]
 fn standby_restored_directory_chooses_its_offset_gap_at_its_first_start() -> TestResult {
-    let (mut voters, dir) = (fixed_voter().start()?, scratch_dir());
-    let (backup, spare) = (
-        dir.path().join("backup"),
-        voters.data_dir(1).with_extension("spare"),
-    );
+    let mut voters = fixed_voter().start()?;
+    let dir = scratch_dir();
+    let backup = dir.path().join("backup");
+    let spare = voters.data_dir(1).with_extension("spare");
     voters.append(&lines("saved", 10))?;
     save(&voters, &backup);
     voters.stop(1)?;

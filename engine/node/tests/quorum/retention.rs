@@ -28,7 +28,8 @@ fn quorum_with(voters: VotersBuilder, policy: [&str; 2]) -> TestResult<Voters> {
 
 /// Appends a record whose value has `bytes` bytes, or a tombstone if `bytes` is 0.
 fn put(voters: &Voters, timestamp: i64, key: &str, bytes: usize) {
-    let (mut builder, value) = (BatchBuilder::produced(), vec![b'x'; bytes]);
+    let mut builder = BatchBuilder::produced();
+    let value = vec![b'x'; bytes];
     builder.push(NewRecord {
         timestamp,
         key: Some(key.as_bytes()),

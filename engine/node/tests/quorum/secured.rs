@@ -48,7 +48,9 @@ fn clients_of_every_auth_method_survive_a_leader_kill() -> TestResult {
     thread::scope(|scope| -> TestResult {
         let append = |(way, bootstrap, security): (AuthMethod, String, TestResult<_>)| {
             let bootstrap: Vec<_> = bootstrap.split(',').map(address).collect();
-            let (acked, kind, search) = (&acked, ListenerKind::Client, Search::default());
+            let acked = &acked;
+            let kind = ListenerKind::Client;
+            let search = Search::default();
             let done = client::run(async {
                 let options = ClientOptions::default();
                 let security = security?;
@@ -122,7 +124,8 @@ fn refused_client_gets_the_reason_and_other_clients_are_unaffected() -> TestResu
     let load = Load::start(&secured.voters.bootstrap(), 1);
     let first = |way| secured.voters.listener(1, way);
     let slow = thread::scope(|scope| -> TestResult<_> {
-        let (secure, mutual) = (first("SECURE"), first("MUTUAL"));
+        let secure = first("SECURE");
+        let mutual = first("MUTUAL");
         // These bytes start a TLS handshake that is never completed.
         let hello = [&[0x16, 3, 1, 1, 0, 1, 0, 0, 0xfc][..], &[3; 60]].concat();
         let silent = scope.spawn(move || linger(&secure, &[]));
@@ -296,10 +299,8 @@ fn client_without_permissions_gets_addresses_but_no_topic_and_no_records() -> Te
         fs::write(secured.voters.data_dir(id).join("acls.txt"), rules)?;
     }
     secured.voters.start_all()?;
-    let (leader, servers) = (
-        secured.voters.leader()?.leader_id,
-        secured.voters.bootstrap(),
-    );
+    let leader = secured.voters.leader()?.leader_id;
+    let servers = secured.voters.bootstrap();
     let (_, port) = address(&secured.voters.listener(leader, "CLIENT"));
     let deny = |operation: &str| {
         let rule = format!("deny {operation} topic * User:ANONYMOUS");

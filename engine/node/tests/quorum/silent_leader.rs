@@ -57,7 +57,8 @@ async fn each_kind_of_call_fails_over_to_the_new_leader() -> TestResult {
 fn jitter_and_one_follower_without_its_link_cause_no_election() -> TestResult {
     let voters = quorum()?;
     let before = voters.leader()?;
-    let (leader, followers) = (before.leader_id, voters.others(before.leader_id));
+    let leader = before.leader_id;
+    let followers = voters.others(before.leader_id);
     // Inject round-trip times of 10 to 90 ms. Each pause is the duration of one such delay.
     for step in 0..200 {
         let delay = Duration::from_millis(5 + step * 17 % 41);

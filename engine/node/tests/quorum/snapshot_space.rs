@@ -32,7 +32,8 @@ fn write(client: &mut RawClient, key: usize, value: Option<&[u8]>) -> i16 {
 fn compacted_log_stays_below_its_size_limit_and_accepts_tombstones_when_full() -> TestResult {
     // The segment size and the snapshot interval are both larger than the limit.
     let node = compacted_node("log.max.bytes=2000000")?;
-    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    let mut client = RawClient::connect(&node.address(1))?;
+    let admin = node.admin_address(1);
     let mut write_soon = |key, value| {
         wait_for("an append", || {
             (write(&mut client, key, value) == 0).then_some(())
@@ -117,7 +118,8 @@ fn download_that_its_leader_cannot_finish_is_removed() -> TestResult {
 #[test]
 fn batch_that_crosses_the_log_size_limit_can_be_deleted() -> TestResult {
     let node = compacted_node("log.max.bytes=500000")?;
-    let (mut client, admin) = (RawClient::connect(&node.address(1))?, node.admin_address(1));
+    let mut client = RawClient::connect(&node.address(1))?;
+    let admin = node.admin_address(1);
     assert_eq!(write(&mut client, 0, Some(&vec![7; 900_000])), 0);
     wait_for("a snapshot", || {
         (scrape(&admin)["quorate_snapshot_bytes"] > 9e5).then_some(())

@@ -95,7 +95,8 @@ fn read_with_client(addresses: &[(String, u16)]) -> State {
             .connect()
             .await;
         let mut client = client.expect("a leader");
-        let (mut next, mut decompressor) = (Offset(0), Decompressor::new());
+        let mut next = Offset(0);
+        let mut decompressor = Decompressor::new();
         loop {
             let fetched = client.fetch(next, 500, 1 << 20).await.expect("records");
             for batch in batches(&fetched.records) {
@@ -181,7 +182,8 @@ fn disk_usage_stays_near_the_state_size_and_all_readers_converge() -> TestResult
         largest
     });
     let readers = [0, 1].map(|kind| {
-        let (bootstrap, addresses) = (bootstrap.clone(), addresses.clone());
+        let bootstrap = bootstrap.clone();
+        let addresses = addresses.clone();
         Background::start(move |_| match kind {
             0 => read_with_librdkafka(&bootstrap),
             _ => read_with_client(&addresses),

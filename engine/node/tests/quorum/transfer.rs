@@ -94,7 +94,8 @@ fn send_until_stopped(
 ) -> io::Result<ErrorCodes> {
     let mut client = RawClient::connect(address)?;
     client.wait_for_responses(WAIT_LIMIT)?;
-    let (mut sent, mut told) = (Vec::new(), ErrorCodes::new());
+    let mut sent = Vec::new();
+    let mut told = ErrorCodes::new();
     while !stop.load(Ordering::Acquire) {
         let value = format!("{name}-{}", sent.len()).into_bytes();
         client.send_produce(&batch(&value))?;
@@ -205,7 +206,8 @@ fn metadata_lists_a_new_leader_that_was_absent_a_moment_ago() -> TestResult {
     let [away, third] = voters.others(voters.leader()?.leader_id)[..] else {
         unreachable!("three voters")
     };
-    let (security, port) = (ClientSecurity::default(), voters.port(third));
+    let security = ClientSecurity::default();
+    let port = voters.port(third);
     let mut client = BlockingClient::connect("127.0.0.1", port, "test", WAIT_LIMIT, &security)?;
     let mut leader_and_nodes = || match client.ask(&MetadataRequest::default().into()) {
         Ok(ApiResponse::Metadata(said)) => {

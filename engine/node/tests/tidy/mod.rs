@@ -343,7 +343,8 @@ fn the_architecture_page_names_functions_that_exist() {
     let parts: Vec<&str> = page.split('`').collect();
     let mut named = 0;
     for part in parts.windows(3).filter(|part| part[1] == ": ") {
-        let (file, function) = (part[0], part[2]);
+        let file = part[0];
+        let function = part[2];
         let source = fs::read_to_string(root().join(file)).unwrap();
         assert!(
             source.contains(&format!("fn {function}")),

@@ -84,7 +84,8 @@ impl Problem {
     /// Creates a problem that concerns node `id` at `address`.
     #[doc(hidden)]
     pub fn new(kind: ProblemKind, id: NodeId, address: impl ToString, text: impl ToString) -> Self {
-        let (address, text) = (address.to_string(), text.to_string());
+        let address = address.to_string();
+        let text = text.to_string();
         Self {
             kind,
             id,

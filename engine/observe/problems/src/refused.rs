@@ -106,7 +106,8 @@ mod tests {
         };
         let voters = VoterSet::new(vec![voter(1), voter(2)]);
         let text = describe(&refused, &voters);
-        let (stray, two) = (Uuid([1; 16]).to_string(), Uuid([2; 16]).to_string());
+        let stray = Uuid([1; 16]).to_string();
+        let two = Uuid([2; 16]).to_string();
         for word in ["node.id 2", "stray:9093", "two:9093", &stray, &two] {
             assert!(text.contains(word), "{word} in {text}");
         }

@@ -289,7 +289,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let stop = Arc::new(AtomicBool::new(false));
         let open_max = Arc::<AtomicUsize>::default();
-        let (stopped, most) = (Arc::clone(&stop), Arc::clone(&open_max));
+        let stopped = Arc::clone(&stop);
+        let most = Arc::clone(&open_max);
         let run = move || {
             let mut connections = Connections::new(vec![listener]).unwrap();
             while !stopped.load(Ordering::Acquire) {

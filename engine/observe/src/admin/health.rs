@@ -159,7 +159,8 @@ fn disk(signs: &Signs) -> Option<Check> {
 /// can still be read and replicated.
 fn log_size(size: LogSize) -> Option<Check> {
     let max = size.max?;
-    let (bytes, percent) = (size.bytes, size.percent());
+    let bytes = size.bytes;
+    let percent = size.percent();
     let used = format!("{bytes} of {max} bytes (log.max.bytes), {percent} %");
     let says = match size.level() {
         QuotaLevel::Ample => used,
@@ -188,9 +189,10 @@ fn leader_known(status: &NodeStatus) -> Check {
             Check::new("leader", false, says)
         }
         _ => {
-            let whose = match status.is_voter {
-                true => "",
-                false => ". This node is not a voter",
+            let whose = if status.is_voter {
+                ""
+            } else {
+                ". This node is not a voter"
             };
             let says = format!("none is known in epoch {epoch}{whose}");
             Check::new("leader", false, says)
@@ -214,11 +216,10 @@ fn majority(signs: &Signs) -> Check {
     if has_majority && signs.has(Fault::MajorityFull) {
         return Check::new("majority", false, Fault::MajorityFull.to_string());
     }
-    let says = match has_majority {
-        true => "a majority of the voters follows this leader",
-        false => {
-            "no majority of the voters follows this leader: nothing is committed, and reads wait"
-        }
+    let says = if has_majority {
+        "a majority of the voters follows this leader"
+    } else {
+        "no majority of the voters follows this leader: nothing is committed, and reads wait"
     };
     Check::new("majority", has_majority, says)
 }

@@ -46,7 +46,8 @@ mod tests {
 
     #[test]
     fn new_values_replace_old_ones_and_expire() {
-        let (mut recent, at) = (Recent::default(), |s: u64| Instant(0).plus_ms(s * 1000));
+        let mut recent = Recent::default();
+        let at = |s: u64| Instant(0).plus_ms(s * 1000);
         for (second, value, mean) in [(0, 10, 10), (4, 30, 20), (8, 50, 40), (60, 7, 7)] {
             recent.record(at(second), value);
             assert_eq!(recent.mean(at(second + 100)), Some(mean));

@@ -58,7 +58,8 @@ mod tests {
 
     #[test]
     fn neither_a_slow_flush_nor_an_idle_fetch_changes_a_pipelined_round_trip() {
-        let (mut link, at) = (RoundTrip::default(), |ms| Instant(0).plus_ms(ms));
+        let mut link = RoundTrip::default();
+        let at = |ms| Instant(0).plus_ms(ms);
         let session = |answers| Some(FetchSession { id: 1, answers });
         link.on_response(at(0), true);
         link.on_response(at(91), true);

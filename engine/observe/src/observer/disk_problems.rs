@@ -35,9 +35,10 @@ impl DiskProblems {
         let needed = free_space_needed(replica.batch_bytes(), replica.log_keeping().snapshot_bytes);
         let is_filling = free_bytes.is_some_and(|free| free + replica.snapshot_room() < needed);
         if is_filling || replica.is_disk_full() {
-            let cause = match replica.is_disk_full() {
-                true => "its disk is full, so it cannot help to commit records",
-                false => "the log will soon fill its disk",
+            let cause = if replica.is_disk_full() {
+                "its disk is full, so it cannot help to commit records"
+            } else {
+                "the log will soon fill its disk"
             };
             let text = format!(
                 "{cause}. Free disk space, or keep fewer records (see \"Disk space\" in \
@@ -73,15 +74,12 @@ impl DiskProblems {
             return;
         };
         let last = end.0 - 1;
-        let follows = match lacks {
-            true => {
-                "No other voter that responds has these records, so they cannot be repaired. \
+        let follows = if lacks {
+            "No other voter that responds has these records, so they cannot be repaired. \
                  Start the other voters, or see"
-            }
-            false => {
-                "The node is repairing these records from another voter. If the problem persists, \
+        } else {
+            "The node is repairing these records from another voter. If the problem persists, \
                  see"
-            }
         };
         let problem = Problem::new(
             ProblemKind::DamagedLog,

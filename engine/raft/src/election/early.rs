@@ -75,10 +75,8 @@ impl Raft {
 
     /// Schedules a pre-vote after the retry backoff for `failures` failures, plus jitter.
     fn schedule_early_pre_vote(&mut self, now: Instant, failures: u32) {
-        let (base_ms, max_ms) = (
-            self.config.retry_backoff_ms,
-            self.config.retry_backoff_max_ms,
-        );
+        let base_ms = self.config.retry_backoff_ms;
+        let max_ms = self.config.retry_backoff_max_ms;
         let pause_ms = match failures {
             0 => 0,
             _ => backoff_ms(base_ms, max_ms, failures, &mut self.rng),

@@ -84,9 +84,10 @@ pub(crate) struct SilenceTimer {
 impl Raft {
     /// Returns how long the leader may hold this replica's Fetch, in ms.
     pub(crate) fn fetch_wait_ms(&self) -> i32 {
-        match self.delays.is_some() && self.is_voter() {
-            true => self.config.fetch_max_wait_ms.min(WAIT_MS.into()),
-            false => self.config.fetch_max_wait_ms,
+        if self.delays.is_some() && self.is_voter() {
+            self.config.fetch_max_wait_ms.min(WAIT_MS.into())
+        } else {
+            self.config.fetch_max_wait_ms
         }
     }
 

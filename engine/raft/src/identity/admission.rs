@@ -207,7 +207,8 @@ impl Raft {
             _ => false,
         };
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let (hears_copies, is_voter) = (self.is_mutant(Mutant::CopyHeard), self.is_voter());
+        let hears_copies = self.is_mutant(Mutant::CopyHeard);
+        let is_voter = self.is_voter();
         let identities = self.identities.as_mut().filter(|_| !hears_copies)?;
         let copy = Some((RefusalReason::CopiedDirectory, replica));
         if is_own {
@@ -512,7 +513,8 @@ impl Raft {
         else {
             return true;
         };
-        let (responding, has_other_voters) = (responding.clone(), *has_other_voters);
+        let responding = responding.clone();
+        let has_other_voters = *has_other_voters;
         let reason = if has_other_voters && !stamp.is_some_and(|stamp| stamp.names_voters) {
             Some(RefusalReason::OtherVoters)
         } else if is_vote {

@@ -314,9 +314,10 @@ impl Raft {
     ///
     /// In a unanimous bootstrap, a new quorum is created only if all configured voters agree.
     pub(crate) fn bootstrap_list(&self) -> u32 {
-        match self.awaits_unanimous_bootstrap() {
-            true => self.bootstrap.voter_list_checksum,
-            false => 0,
+        if self.awaits_unanimous_bootstrap() {
+            self.bootstrap.voter_list_checksum
+        } else {
+            0
         }
     }
 
@@ -412,9 +413,10 @@ impl Raft {
         // The election that chooses the offset gap creates no quorum, and must succeed without a
         // voter whose clock is wrong.
         let needs_all = self.awaits_unanimous_bootstrap() && self.gap() == Gap::Settled;
-        match needs_all && !self.is_mutant(Mutant::MajorityFounds) {
-            true => tally.unanimous(),
-            false => tally,
+        if needs_all && !self.is_mutant(Mutant::MajorityFounds) {
+            tally.unanimous()
+        } else {
+            tally
         }
     }
 
@@ -444,9 +446,10 @@ impl Raft {
             // The first commit waits for all initial voters. So one that lacks the voters record
             // although the quorum exists may be a copy from before the bootstrap.
             let may_be_copy = self.bootstrap.rule == Founding::All && self.knows_of_quorum();
-            return match candidate.names_voters {
-                true => is_named && !may_be_copy,
-                false => has_records && self.voters().len() == 2,
+            return if candidate.names_voters {
+                is_named && !may_be_copy
+            } else {
+                has_records && self.voters().len() == 2
             };
         }
         has_records || !self.awaits_existing_quorum()

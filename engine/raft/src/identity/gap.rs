@@ -118,9 +118,10 @@ impl Raft {
         if self.gap() != Gap::Open {
             return Some(next);
         }
-        let wall_ms = match self.is_mutant(Mutant::GapIgnoresClock) {
-            true => 0,
-            false => self.wall_ms(now)?,
+        let wall_ms = if self.is_mutant(Mutant::GapIgnoresClock) {
+            0
+        } else {
+            self.wall_ms(now)?
         };
         let start = start_by_clock(self.log.start_position(), wall_ms);
         let epoch = start.map(|start| start.epoch.max(next));

@@ -69,7 +69,8 @@ pub fn start_of_epoch(epoch: Epoch) -> Option<OffsetAndEpoch> {
 pub fn start_by_clock(end: OffsetAndEpoch, wall_ms: i64) -> Option<OffsetAndEpoch> {
     let seconds = (end.offset.0 - FIRST_CLOCK_OFFSET).div_euclid(OFFSETS_PER_SECOND);
     let used = (FIRST_EPOCH + seconds).max(end.epoch.0.into());
-    let (used, clock) = (used.max(FIRST_EPOCH - 1), epoch_at(wall_ms));
+    let used = used.max(FIRST_EPOCH - 1);
+    let clock = epoch_at(wall_ms);
     let epoch = if clock > used {
         clock
     } else if clock + CLOCK_LEAD_MAX_S > used {

@@ -177,9 +177,10 @@ impl History {
     /// The history id is a random id that all replicas of one log share, and that tells it apart
     /// from unrelated logs.
     pub(crate) fn announced_id(&self) -> HistoryId {
-        match self.has_unstored_id {
-            true => self.written.history,
-            false => self.current.history,
+        if self.has_unstored_id {
+            self.written.history
+        } else {
+            self.current.history
         }
     }
 
@@ -415,9 +416,10 @@ impl Raft {
     /// disk.
     pub(crate) fn is_sole_voter_in_stale_set(&self) -> bool {
         let joined = self.history.current.joined_epoch;
-        let is_past = match self.has_voters_in_log() {
-            true => self.log.last_epoch() < joined,
-            false => self.bootstrap.is_self_formatting() && joined > Epoch(0),
+        let is_past = if self.has_voters_in_log() {
+            self.log.last_epoch() < joined
+        } else {
+            self.bootstrap.is_self_formatting() && joined > Epoch(0)
         };
         is_past && self.is_only_voter()
     }
@@ -464,9 +466,10 @@ impl Raft {
         let History {
             current, written, ..
         } = &self.history;
-        match self.must_listen_for_quorum() {
-            true => self.history_to_store().join_state() == written.join_state(),
-            false => current.joined_epoch == written.joined_epoch,
+        if self.must_listen_for_quorum() {
+            self.history_to_store().join_state() == written.join_state()
+        } else {
+            current.joined_epoch == written.joined_epoch
         }
     }
 
@@ -530,9 +533,10 @@ impl Raft {
         let is_urgent = write.needs_fsync
             || write.log_version.is_some()
             || self.commits_second_voter(write.content.committed);
-        match is_urgent && !self.history.has_failed {
-            true => Some(Instant(0)),
-            false => Some(self.history.next_write_at),
+        if is_urgent && !self.history.has_failed {
+            Some(Instant(0))
+        } else {
+            Some(self.history.next_write_at)
         }
     }
 

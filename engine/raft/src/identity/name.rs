@@ -112,7 +112,8 @@ mod tests {
             configured,
             is_new,
         };
-        let (production, older) = (names(5, 6, false), Names::default());
+        let production = names(5, 6, false);
+        let older = Names::default();
         for (one, other, contradict) in [
             (production, names(0, 5, true), false),
             (production, names(0, 6, true), true),

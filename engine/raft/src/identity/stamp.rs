@@ -100,9 +100,10 @@ impl FirstBatch {
     /// Returns whether two first batches prove that their logs are unrelated. In related logs they
     /// differ only if an uncommitted one was superseded in a later epoch.
     fn contradicts(self, other: Self) -> bool {
-        match self.epoch == other.epoch {
-            true => self.crc != other.crc,
-            false => self.is_committed && other.is_committed,
+        if self.epoch == other.epoch {
+            self.crc != other.crc
+        } else {
+            self.is_committed && other.is_committed
         }
     }
 }
@@ -131,10 +132,8 @@ impl Landmarks {
     /// Returns whether `other` must belong to an unrelated log. A related log cannot end before the
     /// restore point, or have a committed voter change that the sole voter lacks.
     fn proves_unrelated(self, other: Self) -> bool {
-        let (epochs, offsets) = (
-            self.origin_epoch.zip(other.last_epoch),
-            self.alone_since.zip(other.several_since),
-        );
+        let epochs = self.origin_epoch.zip(other.last_epoch);
+        let offsets = self.alone_since.zip(other.several_since);
         epochs.is_some_and(|(origin, last)| last < origin)
             || offsets.is_some_and(|(alone, several)| several >= alone)
     }
@@ -165,7 +164,8 @@ impl Stamp {
     /// quorum names.
     #[must_use]
     pub fn contradicts(&self, other: &Self) -> bool {
-        let (own, its) = (self.history, other.history);
+        let own = self.history;
+        let its = other.history;
         let knows_origin = |stamp: &Self| stamp.history.is_known() || stamp.is_founding;
         let other_origin = knows_origin(self) && knows_origin(other) && own.origin != its.origin;
         let other_id = match (own.id, its.id) {
@@ -379,7 +379,8 @@ impl Raft {
     }
 
     fn other_history(&self, stamp: Option<Stamp>) -> Option<Mismatch> {
-        let (own, other) = (self.stamp()?, stamp?);
+        let own = self.stamp()?;
+        let other = stamp?;
         let is_other = own.contradicts(&other) && !self.is_mutant(Mutant::HistoryIgnored);
         is_other.then_some(Mismatch::History {
             own: own.history,
@@ -526,8 +527,9 @@ mod tests {
 
     #[test]
     fn history_stamps_conflict_only_on_fields_that_both_sides_know() {
-        let (unknown, named, founding) =
-            (stamp(0, 0, false), stamp(0, 5, false), stamp(0, 0, true));
+        let unknown = stamp(0, 0, false);
+        let named = stamp(0, 5, false);
+        let founding = stamp(0, 0, true);
         let restored = stamp(7, 0, false);
         for (one, other, contradicts) in [
             (named, named, false),

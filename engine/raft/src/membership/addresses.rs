@@ -101,9 +101,10 @@ impl Raft {
     /// Builds a voter set from `voters`, replacing each endpoint with the address in use.
     pub(crate) fn with_current_addresses(&self, mut voters: Vec<Voter>) -> VoterSet {
         for voter in voters.iter_mut().filter(|_| self.checks_addresses()) {
-            let in_use = match voter.key.id == self.local_id() {
-                true => Some(self.verified_own_address()),
-                false => self.address_of(voter.key.id),
+            let in_use = if voter.key.id == self.local_id() {
+                Some(self.verified_own_address())
+            } else {
+                self.address_of(voter.key.id)
             };
             if let Some(endpoint) = in_use {
                 voter.endpoint = endpoint.clone();
@@ -121,9 +122,10 @@ impl Raft {
     /// A sole voter skips verification, because no election depends on its address, and observers
     /// may reach it where it cannot reach itself.
     pub(crate) fn own_address(&self) -> &Endpoint {
-        match self.voters().len() > 1 {
-            true => self.verified_own_address(),
-            false => &self.config.local_endpoint,
+        if self.voters().len() > 1 {
+            self.verified_own_address()
+        } else {
+            &self.config.local_endpoint
         }
     }
 
@@ -212,16 +214,12 @@ impl Raft {
     /// will promote.
     pub(crate) fn note_address(&mut self, now: Instant, process: &Introduction) {
         let replica = process.replica;
-        let is_news = match self.voters().contains(replica) {
-            true => {
-                replica.id != self.local_id()
-                    && self.address_of(replica.id) != Some(&process.endpoint)
-            }
-            false => {
-                let reassignment = self.voters_record().and_then(|it| it.reassignment.as_ref());
-                matches!(self.state, State::Leader(_))
-                    && reassignment.is_some_and(|it| it.target.contains(&replica))
-            }
+        let is_news = if self.voters().contains(replica) {
+            replica.id != self.local_id() && self.address_of(replica.id) != Some(&process.endpoint)
+        } else {
+            let reassignment = self.voters_record().and_then(|it| it.reassignment.as_ref());
+            matches!(self.state, State::Leader(_))
+                && reassignment.is_some_and(|it| it.target.contains(&replica))
         };
         if is_news {
             self.probe_if_possible_clone(now, process);

@@ -268,7 +268,8 @@ impl Raft {
             return self.on_probe_failed(now, peer);
         };
         probe.is_pending = false;
-        let (endpoint, process) = (probe.endpoint.clone(), probe.process.take());
+        let endpoint = probe.endpoint.clone();
+        let process = probe.process.take();
         let sent_at = probe.sent_at;
         if let Some(process) = &process {
             // A clone may name the leader of a quorum of clones.

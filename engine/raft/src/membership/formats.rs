@@ -238,9 +238,10 @@ impl Raft {
     /// The log version is the version of the log's format, which determines the releases that can
     /// read it.
     fn version_in_use(&self) -> u8 {
-        match self.has_voters_in_log() || self.log.start() > Offset(0) {
-            true => self.formats.of_records.max(VOTERS_IN_LOG),
-            false => self.formats.of_records,
+        if self.has_voters_in_log() || self.log.start() > Offset(0) {
+            self.formats.of_records.max(VOTERS_IN_LOG)
+        } else {
+            self.formats.of_records
         }
     }
 

@@ -63,7 +63,8 @@ impl Raft {
             key: self.config.local,
             endpoint: self.config.local_endpoint.clone(),
         };
-        let (mut voters, mut unsupported) = (Vec::new(), Vec::new());
+        let mut voters = Vec::new();
+        let mut unsupported = Vec::new();
         for Voter { key, endpoint } in self.voters().voters() {
             let id = key.id;
             match leader.voters.get(&id).map(Progress::as_voter) {

@@ -99,7 +99,8 @@ mod tests {
     /// Returns how many measurement windows succeed in ten seconds if `bytes` arrive every
     /// `pause_ms`.
     fn good_measures(bytes: usize, pause_ms: u64) -> usize {
-        let (key, endpoint) = (ReplicaKey::of(1), Endpoint::new("h", 1));
+        let key = ReplicaKey::of(1);
+        let endpoint = Endpoint::new("h", 1);
         let config = Config {
             response_rate_min: 1000,
             ..Config::with_defaults(key, VoterSet::default(), endpoint)

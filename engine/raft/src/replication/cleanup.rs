@@ -38,7 +38,8 @@ impl Raft {
         let State::Leader(leader) = &self.state else {
             return Vec::new();
         };
-        let (mut unknown, mut behind) = (Vec::new(), Vec::new());
+        let mut unknown = Vec::new();
+        let mut behind = Vec::new();
         for voter in leader.voters.values() {
             let reported = voter
                 .cleanup_report

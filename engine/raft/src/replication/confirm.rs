@@ -81,7 +81,8 @@ impl Raft {
     /// leader. The requests are sent by the end of the event loop iteration.
     #[doc(hidden)]
     pub fn begin_round(&mut self, now: Instant) -> Option<Round> {
-        let (epoch, log_end) = (self.epoch(), self.log.end());
+        let epoch = self.epoch();
+        let log_end = self.log.end();
         let State::Leader(leader) = &mut self.state else {
             return None;
         };

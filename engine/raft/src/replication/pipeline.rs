@@ -259,10 +259,8 @@ impl Raft {
     /// Lowering the depth requires a new session and connection, so it is only lowered if twice the
     /// round-trip time would also lower it.
     pub fn on_round_trip(&mut self, round_trip_us: u64) {
-        let (depth, wanted) = (
-            &mut self.config.fetch_pipeline_depth,
-            depth_for(round_trip_us),
-        );
+        let depth = &mut self.config.fetch_pipeline_depth;
+        let wanted = depth_for(round_trip_us);
         if wanted > *depth || depth_for(round_trip_us.saturating_mul(2)) < *depth {
             *depth = wanted;
         }
@@ -412,7 +410,8 @@ impl Raft {
     /// Sends pipelined Fetches until the window is full. Each flush frees a slot, so it is
     /// acknowledged immediately.
     pub(crate) fn fetch_ahead(&mut self, now: Instant, out: &mut Outputs) {
-        let (flushed, depth) = (self.log.flushed(), self.config.fetch_pipeline_depth);
+        let flushed = self.log.flushed();
+        let depth = self.config.fetch_pipeline_depth;
         loop {
             let State::Follower(follower) = &mut self.state else {
                 return;

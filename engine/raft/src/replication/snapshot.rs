@@ -180,7 +180,8 @@ impl Raft {
         out: &mut Outputs,
     ) -> Result<Offset, VoterChangeError> {
         let record = self.changeable_voters()?;
-        let (voters, reassignment) = (record.voters.clone(), record.reassignment.clone());
+        let voters = record.voters.clone();
+        let reassignment = record.reassignment.clone();
         let unable = self.replicas_without_snapshots(now);
         if loses_records && !unable.is_empty() {
             return Err(VoterChangeError::Unsupported(unable));

@@ -55,7 +55,8 @@ impl Raft {
             // Only a sole voter takes this path, because no other node can become its leader.
             assert_eq!(self.voters().len(), 1, "resigned, then prospective");
         }
-        let (unchanged, endpoint) = (*self.election(), self.leader_endpoint.clone());
+        let unchanged = *self.election();
+        let endpoint = self.leader_endpoint.clone();
         self.enter_role(State::Prospective(state), unchanged, endpoint, reason, out);
         if !leader_resigned && let Some(leader_id) = self.leader_id() {
             // The leader is presumed dead, so the election should not wait for its vote.
@@ -173,7 +174,8 @@ impl Raft {
             unreachable!("left prospective in another state");
         };
         let saved_follower = state.saved_follower;
-        let (epoch, leader_id) = (self.epoch(), self.leader_id());
+        let epoch = self.epoch();
+        let leader_id = self.leader_id();
         match (leader_id, self.leader_endpoint.clone()) {
             (Some(leader_id), Some(endpoint)) if !state.leader_resigned => {
                 self.become_follower(now, epoch, leader_id, endpoint, reason, out);

@@ -65,9 +65,10 @@ impl Raft {
             return None;
         }
         let fetch_timeout_ms = self.config.fetch_timeout_ms;
-        let term_ms = match self.eligibility.on_leading_with_disk_problem() {
-            true => fetch_timeout_ms.saturating_mul(RETRY_FETCH_TIMEOUTS),
-            false => fetch_timeout_ms / 4,
+        let term_ms = if self.eligibility.on_leading_with_disk_problem() {
+            fetch_timeout_ms.saturating_mul(RETRY_FETCH_TIMEOUTS)
+        } else {
+            fetch_timeout_ms / 4
         };
         Some(now.plus_ms(term_ms))
     }
@@ -118,9 +119,10 @@ impl Raft {
             self.resign(now, cause.reason(), out);
             return;
         }
-        let pause_ms = match has_tried {
-            true => fetch_timeout_ms,
-            false => self.config.election_timeout_ms,
+        let pause_ms = if has_tried {
+            fetch_timeout_ms
+        } else {
+            self.config.election_timeout_ms
         };
         leader.transfers.disk_problem_deadline = Some(now.plus_ms(pause_ms));
         self.begin_transfer(now, successor, cause, None, out);

@@ -156,7 +156,8 @@ mod tests {
     fn flush_lag(lead_ms: &[u64]) -> FlushLag {
         let mut flush_lag = FlushLag::new();
         for (at, lead) in (0_i64..).zip(lead_ms) {
-            let (end, committed) = (Offset(at + 1), 1_000 * at.unsigned_abs());
+            let end = Offset(at + 1);
+            let committed = 1_000 * at.unsigned_abs();
             flush_lag.on_commit(ms(committed), end, Offset(at));
             flush_lag.on_flush(ms(committed + lead), end, &LIMITS);
         }
@@ -195,7 +196,8 @@ mod tests {
         let is_too_slow = |commit_steps: i64| {
             let mut flush_lag = FlushLag::new();
             for step in 20..60_i64 {
-                let (now, committed) = (ms(30 * step.unsigned_abs()), step + 1 - commit_steps);
+                let now = ms(30 * step.unsigned_abs());
+                let committed = step + 1 - commit_steps;
                 flush_lag.on_append(now, Offset(step));
                 flush_lag.on_commit(now, Offset(committed), Offset(committed - 11));
                 flush_lag.on_flush(now, Offset(committed - 10), &LIMITS);

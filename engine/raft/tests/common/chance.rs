@@ -139,7 +139,8 @@ pub fn random_step(cluster: &mut Cluster, chance: &mut Chance, is_calm: bool) {
             }
         }
         96 if !is_calm => {
-            let (log_writes, election_writes) = (chance.below(4), chance.below(3));
+            let log_writes = chance.below(4);
+            let election_writes = chance.below(3);
             if cluster.is_running(id) {
                 let small = |count| usize::try_from(count).expect("a count");
                 cluster.crash(id, small(log_writes), small(election_writes));

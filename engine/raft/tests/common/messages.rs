@@ -67,7 +67,8 @@ impl Words<'_> {
         let Some((first, end)) = self.after("records").and_then(|way| way.split_once("..")) else {
             return Vec::new();
         };
-        let (first, end): (i64, i64) = (first.parse().unwrap(), end.parse().unwrap());
+        let first: i64 = first.parse().unwrap();
+        let end: i64 = end.parse().unwrap();
         let epoch = Epoch(self.get("of").expect("of which epoch"));
         let batch = |offset: i64| Batch {
             meta: BatchMeta {
@@ -102,7 +103,8 @@ pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
         id: from,
         directory_id,
     };
-    let (epoch, voter) = (words.epoch(), words.get("for").map(ReplicaKey::of));
+    let epoch = words.epoch();
+    let voter = words.get("for").map(ReplicaKey::of);
     let leader_id = words.get("leader").unwrap_or(from);
     match text[0] {
         "Vote" | "PreVote" => Request::Vote(VoteRequest {
@@ -174,7 +176,8 @@ pub fn parse_request(from: NodeId, text: &[&str]) -> Request {
 /// ```
 pub fn parse_response(text: &[&str]) -> (Response, Vec<Batch>) {
     let words = Words(&text[1..]);
-    let (error, leader) = (ErrorCode(words.get("error").unwrap_or(0)), words.leader());
+    let error = ErrorCode(words.get("error").unwrap_or(0));
+    let leader = words.leader();
     let response = match text[0] {
         "Vote" => Response::Vote(VoteResponse {
             error,
@@ -301,7 +304,8 @@ fn describe_response(response: &Response, batches: &[Batch]) -> String {
                 write!(line, " snapshot {}@{}", id.offset, id.epoch).unwrap();
             }
             if let (Some(first), Some(last)) = (batches.first(), batches.last()) {
-                let (first, end) = (first.meta.base_offset, last.meta.end_offset);
+                let first = first.meta.base_offset;
+                let end = last.meta.end_offset;
                 write!(line, " records {first}..{end}").unwrap();
             }
             let high_watermark = option(fetch.high_watermark);

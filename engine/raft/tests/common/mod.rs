@@ -347,7 +347,8 @@ impl Cluster {
     /// Updates the configuration of replica `id` with the current endpoints of itself and all
     /// voters. Takes effect at the replica's next start.
     pub fn configure(&mut self, id: NodeId) {
-        let (voters, local_endpoint) = (self.voter_set(), self.home(id));
+        let voters = self.voter_set();
+        let local_endpoint = self.home(id);
         let config = &mut self.nodes.get_mut(&id).expect("a replica").config;
         (config.voters, config.local_endpoint) = (voters, local_endpoint);
     }
@@ -651,7 +652,8 @@ impl Cluster {
         let Some(last) = before.last().map(|batch| batch.meta) else {
             return;
         };
-        let (offset, epoch) = (last.end_offset, last.epoch);
+        let offset = last.end_offset;
+        let epoch = last.epoch;
         let is_busy = !node.disk.log_writes.is_empty();
         if is_busy || offset <= node.disk.log_start.offset {
             return;
@@ -819,7 +821,8 @@ impl Cluster {
         let Some(asked) = node.tokens.remove(&token) else {
             panic!("{from} answered {token:?} twice");
         };
-        let (to, id) = (asked.from, asked.id);
+        let to = asked.from;
+        let id = asked.id;
         if let Response::Vote(VoteResponse { granted: true, .. }) = &response
             && let Some(epoch) = asked.vote
         {
@@ -988,10 +991,8 @@ impl Cluster {
                         .log_writes
                         .push_back(LogWrite::Append(generation, *batch));
                 }
-                let (first, end) = (
-                    fetched[0].meta.base_offset,
-                    fetched[count - 1].meta.end_offset,
-                );
+                let first = fetched[0].meta.base_offset;
+                let end = fetched[count - 1].meta.end_offset;
                 self.trace_line(format!("{id} appends {first}..{end} fetched"));
             }
             Output::Truncate {

@@ -4,7 +4,8 @@
 use super::*;
 
 pub(super) fn settle(cluster: &mut Cluster, what: &str, is_done: impl Fn(&Cluster) -> bool) {
-    let (mut seen, mut chance) = (SafetyChecker::default(), Chance(99));
+    let mut seen = SafetyChecker::default();
+    let mut chance = Chance(99);
     run_without_faults(cluster, &mut seen, &mut chance, what, |cluster, _| {
         is_done(cluster)
     });
@@ -118,10 +119,8 @@ fn removed_voter_still_helps_to_elect_a_leader() {
     let mut chance = Chance(5);
     for _ in 0..600 {
         // These 600 ms are too short to trigger an election.
-        let (from, to) = (
-            chance.pick(&[first, removed]),
-            chance.pick(&[first, removed]),
-        );
+        let from = chance.pick(&[first, removed]);
+        let to = chance.pick(&[first, removed]);
         cluster.run(&[from, to]);
         cluster.advance(first, 1);
         cluster.advance(removed, 1);
@@ -142,7 +141,8 @@ fn voter_change_waits_for_the_previous_change() {
     let first = leader(&cluster).expect("a leader");
     introduce(&mut cluster);
     let add = |cluster: &Cluster, id| VoterChange::Add(voter(cluster, id));
-    let (four, five) = (add(&cluster, 4), add(&cluster, 5));
+    let four = add(&cluster, 4);
+    let five = add(&cluster, 5);
     let offset = change_by(&mut cluster, first, &four).expect("a change");
     assert_eq!(
         change_by(&mut cluster, first, &five),
@@ -224,7 +224,8 @@ fn live_voter_is_not_removed_if_the_rest_would_lack_a_majority() {
     };
     crash(&mut cluster, &[dead]);
     cluster.advance(first, 1);
-    let (dead, live) = (voter(&cluster, dead).key, voter(&cluster, live).key);
+    let dead = voter(&cluster, dead).key;
+    let live = voter(&cluster, live).key;
     settle(&mut cluster, "never", |cluster| {
         let now = cluster.nodes[&first].now;
         let described = cluster.raft(first).describe(now).expect("a leader");

@@ -66,9 +66,12 @@ fn change_that_needs_a_voter_which_has_just_failed_is_refused() {
         let (mut cluster, first, rest) = in_sync(&[1, 2, 3], 60);
         let removal = VoterChange::Remove(voter(&cluster, rest[0]).key);
         cut_off(&mut cluster, &[rest[1]]);
-        let refused = outcome(&mut cluster, first, |cluster| match is_reassignment {
-            true => reassign(cluster, &[first, rest[1]]),
-            false => change_by(cluster, first, &removal),
+        let refused = outcome(&mut cluster, first, |cluster| {
+            if is_reassignment {
+                reassign(cluster, &[first, rest[1]])
+            } else {
+                change_by(cluster, first, &removal)
+            }
         });
         assert_eq!(refused, Err(VoterChangeError::NoMajority));
         assert_eq!(cluster.voters_records.len(), 1, "the log is as it was");

@@ -114,7 +114,8 @@ fn situations(cell: &str) -> Option<Vec<u32>> {
     let mut all = Vec::new();
     for item in cell.split(", ") {
         let (first, last) = item.split_once(" to ").unwrap_or((item, item));
-        let (first, last): (u32, u32) = (first.parse().ok()?, last.parse().ok()?);
+        let first: u32 = first.parse().ok()?;
+        let last: u32 = last.parse().ok()?;
         all.extend(first..=last);
     }
     Some(all)

@@ -464,11 +464,9 @@ fn wiped_directory_waits_long_enough_for_a_slow_election() {
         ..vote_request(2, epoch, at(5, 1))
     };
     // The first request shows that a vote takes 900 ms to store.
-    let (first, token, mut out) = (
-        Request::Vote(to_lost_directory(4)),
-        replica.new_token(),
-        Outputs::new(),
-    );
+    let first = Request::Vote(to_lost_directory(4));
+    let token = replica.new_token();
+    let mut out = Outputs::new();
     replica
         .raft
         .on_request(replica.now, token, &first, &mut out);

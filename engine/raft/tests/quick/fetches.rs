@@ -237,7 +237,8 @@ fn fetch_waits_until_the_leadership_is_durable() {
     leader.elapse(5_000);
     leader.answer_all(|_| Some(granted_vote(1)));
     let (from, id, _) = leader.take_sent().pop().expect("a Vote");
-    let (now, mut out) = (leader.now, Outputs::new());
+    let now = leader.now;
+    let mut out = Outputs::new();
     leader
         .raft
         .on_response(now, from, id, &granted_vote(2), &[], &mut out);
@@ -566,7 +567,8 @@ fn flush_report_from_before_a_truncation_is_ignored() {
         diverging: Some(at(6, 2)),
         ..fetch_response(2, 2, Some(5))
     });
-    let (now, mut out) = (replica.now, Outputs::new());
+    let now = replica.now;
+    let mut out = Outputs::new();
     let raft = &mut replica.raft;
     raft.on_response(now, from, id, &response, &[], &mut out);
     raft.on_flushed(now, Generation(0), Offset(8), &mut out);
@@ -589,7 +591,8 @@ fn responses_held_for_a_disk_write_are_sent_before_timer_driven_ones() {
         _ => None,
     });
     let (from, id, _) = replica.take_sent().remove(0);
-    let (now, mut out) = (replica.now, Outputs::new());
+    let now = replica.now;
+    let mut out = Outputs::new();
     let raft = &mut replica.raft;
     raft.on_response(now, from, id, &granted_vote(2), &[], &mut out);
     assert_eq!(raft.role(), Role::Leader);
@@ -597,7 +600,8 @@ fn responses_held_for_a_disk_write_are_sent_before_timer_driven_ones() {
         Output::PersistElection { seq, .. } => Some(*seq),
         _ => None,
     });
-    let (parked, held) = (RequestToken(900), RequestToken(901));
+    let parked = RequestToken(900);
+    let held = RequestToken(901);
     let fetch = Request::Fetch(fetch_request(2, 2, at(3, 1)));
     raft.on_request(now, parked, &fetch, &mut out);
     let late = Request::Fetch(fetch_request(3, 1, at(3, 1)));

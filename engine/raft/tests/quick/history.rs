@@ -69,7 +69,8 @@ fn send(replica: &mut Replica, stamp: Option<Stamp>, request: &Request) -> Respo
 
 /// Sends a Fetch from replica `id` at the leader's log end offset, and returns the error code.
 fn fetch(leader: &mut Replica, id: NodeId, stamp: Option<Stamp>) -> ErrorCode {
-    let (epoch, end) = (leader.raft.epoch().0, leader.raft.log_end_offset().0);
+    let epoch = leader.raft.epoch().0;
+    let end = leader.raft.log_end_offset().0;
     let request = FetchRequest {
         max_wait_ms: 0,
         ..fetch_request(id, epoch, at(end, epoch))
@@ -244,7 +245,8 @@ fn first_leader_announces_the_history_id_only_once_committed_and_stored() {
 
 #[test]
 fn leader_of_a_legacy_log_generates_a_history_id_only_if_no_voter_can_have_one() {
-    let (none, older) = (Some(stamp(0)), Some(Stamp::of_older_release(1)));
+    let none = Some(stamp(0));
+    let older = Some(Stamp::of_older_release(1));
     for (stamps, id) in [
         ([none, none], DRAWN),
         ([none, None], DRAWN),
@@ -323,7 +325,8 @@ fn parked_fetch_of_an_older_observer_ends_before_the_log_version_upgrade() {
             .is_err()
     );
     store(&mut leader);
-    let (token, first_release) = (RequestToken(7_000), Some(Stamp::of_older_release(0)));
+    let token = RequestToken(7_000);
+    let first_release = Some(Stamp::of_older_release(0));
     let waiting = Request::Fetch(FetchRequest {
         high_watermark: None,
         ..fetch_request(4, 2, at(4, 2))
@@ -428,7 +431,8 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
     let record = record_of(&[2, 3, 4]);
     let mut replica = Replica::voter(1, None, 3);
     replica.act(|raft, now, out| {
-        let (election, log) = (ElectionState::default(), log_state(&[(1, 0)], 3));
+        let election = ElectionState::default();
+        let log = log_state(&[(1, 0)], 3);
         *raft = Raft::with_voters(config(1, &[]), election, log, vec![record], now, out);
         let stored = Holder {
             id: 2,
@@ -440,7 +444,8 @@ fn observer_votes_for_a_voter_whose_disk_was_replaced() {
     });
     let mut vote = pre_vote_request(2, 1, at(3, 1));
     vote.replica = key(2);
-    let (token, request) = (RequestToken(9), Request::Vote(vote));
+    let token = RequestToken(9);
+    let request = Request::Vote(vote);
     let sender = process(2, 8);
     replica.act(|raft, now, out| raft.on_request_from(now, token, Some(&sender), &request, out));
     let response = replica.answer(token);
@@ -612,7 +617,8 @@ fn sole_voter_of_a_voter_set_that_predates_its_join_does_not_lead() {
                 epoch: Epoch(4),
                 ..ElectionState::default()
             };
-            let (log, records) = (log_state(&[(1, 0)], 3), vec![record_of(&[1])]);
+            let log = log_state(&[(1, 0)], 3);
+            let records = vec![record_of(&[1])];
 
             let stored = StoredHistory {
                 joined_epoch: Epoch(joined),

@@ -67,7 +67,8 @@ impl Chance {
     }
 
     fn request(&mut self, near: Epoch) -> Request {
-        let (epoch, key) = (self.epoch(near), self.key());
+        let epoch = self.epoch(near);
+        let key = self.key();
         match self.below(5) {
             3 => Request::FetchSnapshot(FetchSnapshotRequest {
                 replica: key,
@@ -141,7 +142,8 @@ impl Chance {
         let near = raft.epoch();
         let errors = [0, 0, 0, 0, 6, 8, 35, 42, 74, 75, 104, 125, -1, 99];
         let index = usize::try_from(self.below(14)).unwrap();
-        let (error, id) = (ErrorCode(errors[index]), self.id());
+        let error = ErrorCode(errors[index]);
+        let id = self.id();
         let leader = match self.below(3) {
             0 => raft.leader_info(),
             _ => LeaderInfo {
@@ -188,7 +190,8 @@ impl Chance {
             }),
             Request::Fetch(_) => {
                 let snapshot = self.position(near);
-                let (high_watermark, diverging) = (Offset(self.number()), self.position(near));
+                let high_watermark = Offset(self.number());
+                let diverging = self.position(near);
                 Response::Fetch(FetchResponse {
                     error,
                     leader,
@@ -310,7 +313,9 @@ impl Victim {
     }
 
     fn step(&mut self, chance: &mut Chance, token: u64) {
-        let (mut out, now, epoch) = (Outputs::new(), self.now, self.raft.epoch());
+        let mut out = Outputs::new();
+        let now = self.now;
+        let epoch = self.raft.epoch();
         if chance.below(3) == 0 {
             self.store(chance, &mut out);
         }
@@ -335,7 +340,8 @@ impl Victim {
                 self.raft.on_election_persisted(now, seq, &mut out);
             }
             7 => {
-                let (generation, end) = (self.raft.generation(), self.raft.log_end_offset());
+                let generation = self.raft.generation();
+                let end = self.raft.log_end_offset();
                 self.raft.on_flushed(now, generation, end, &mut out);
             }
             8 => drop(
@@ -363,7 +369,8 @@ impl Victim {
 /// role.
 #[test]
 fn arbitrary_messages_never_crash_a_replica() {
-    let (mut roles, mut replacements) = (Vec::new(), 0);
+    let mut roles = Vec::new();
+    let mut replacements = 0;
     for seed in 0..800 {
         let mut chance = Chance(seed * 7_919 + 1);
         let voters = [1, 2, 3, 5][usize::try_from(seed % 4).unwrap()];

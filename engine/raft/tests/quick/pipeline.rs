@@ -95,7 +95,8 @@ fn follower_fetches_ahead_but_acknowledges_only_flushed_records() {
 
 #[test]
 fn pipeline_depth_follows_the_round_trip_time_and_each_flush_is_acknowledged() {
-    let (mut follower, mut end) = (Follower::new(1), 5);
+    let mut follower = Follower::new(1);
+    let mut end = 5;
     for (round_trip_us, depth) in [
         (100, 1),
         (1_000, 4),

@@ -159,8 +159,8 @@ impl Replica {
                     | Output::Truncate { .. }
                         if !self.is_stalled =>
                     {
-                        let (generation, end) =
-                            (self.raft.generation(), self.raft.log_end_offset());
+                        let generation = self.raft.generation();
+                        let end = self.raft.log_end_offset();
                         self.done.push(output);
                         self.raft.on_flushed(self.now, generation, end, &mut next);
                     }

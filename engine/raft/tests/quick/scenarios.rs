@@ -198,8 +198,10 @@ fn command(cluster: &mut Cluster, words: &[&str]) {
             live(cluster, ms, &ids_or_all(cluster, words.get(2)));
         }
         "slow" => {
-            let (ms, count) = (words[2].parse(), words[3].parse());
-            let (ms, count) = (ms.expect("milliseconds"), count.expect("a count"));
+            let ms = words[2].parse();
+            let count = words[3].parse();
+            let ms = ms.expect("milliseconds");
+            let count = count.expect("a count");
             append_slowly(cluster, ids(words[1])[0], ms, count);
         }
         "stall" => {

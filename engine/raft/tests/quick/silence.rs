@@ -35,7 +35,8 @@ fn default_follower() -> Replica {
 
 fn respond(replica: &mut Replica, stamp: Option<Stamp>, batches: &[BatchMeta]) -> Outputs {
     let (from, id, _) = replica.take_sent().pop().unwrap();
-    let (response, mut out) = (Response::Fetch(fetch_response(2, 3, None)), Outputs::new());
+    let response = Response::Fetch(fetch_response(2, 3, None));
+    let mut out = Outputs::new();
     replica.raft.on_stamped_response(
         replica.now,
         (from, id),

@@ -74,7 +74,8 @@ impl Quorum {
                 ..config(*id, &ids)
             };
             let mut out = Outputs::new();
-            let (election, log) = (ElectionState::default(), LogState::default());
+            let election = ElectionState::default();
+            let log = LogState::default();
             let raft = Raft::new(config, election, log, Instant(0), &mut out);
             quorum.nodes.push(Node {
                 raft: Some(raft),
@@ -250,7 +251,8 @@ impl Quorum {
     fn time_to_lasting_leader(&mut self) -> u64 {
         const LASTING: u64 = 10_000 * MS;
         let begin = self.now;
-        let (mut leader, mut since) = (None, begin);
+        let mut leader = None;
+        let mut since = begin;
         while self.now < begin + 300_000 * MS {
             self.go_on(u64::MAX);
             let now = self.leader();

@@ -46,9 +46,10 @@ pub struct Coordinator<T> {
 }
 
 fn check_name(group: &str) -> Result<(), ErrorCode> {
-    match GROUP_NAME_BYTES.contains(&group.len()) {
-        true => Ok(()),
-        false => Err(ErrorCode::INVALID_GROUP_ID),
+    if GROUP_NAME_BYTES.contains(&group.len()) {
+        Ok(())
+    } else {
+        Err(ErrorCode::INVALID_GROUP_ID)
     }
 }
 

@@ -200,9 +200,10 @@ impl<T> Group<T> {
             }
         });
         if let Some(old) = old {
-            let error = match is_new {
-                true => ErrorCode::FENCED_INSTANCE_ID,
-                false => ErrorCode::REBALANCE_IN_PROGRESS,
+            let error = if is_new {
+                ErrorCode::FENCED_INSTANCE_ID
+            } else {
+                ErrorCode::REBALANCE_IN_PROGRESS
             };
             old.fail_pending(error, out);
         }
@@ -312,9 +313,10 @@ impl<T> Group<T> {
             .retain(|_, one| one.joining.is_some() || one.instance().is_some());
         let present = self.members.iter().filter(|(_, one)| one.joining.is_some());
         let Some((assignor, _)) = present.min_by_key(|(id, _)| **id != self.assignor) else {
-            self.phase = match self.has_members() {
-                true => Phase::Joining(self.phase_deadline(now)),
-                false => Phase::Stable,
+            self.phase = if self.has_members() {
+                Phase::Joining(self.phase_deadline(now))
+            } else {
+                Phase::Stable
             };
             self.must_store = !self.has_members();
             return;

@@ -183,7 +183,8 @@ impl AccessChanges {
         // All changes that one commit covers share the second record.
         let mut filler = None;
         for mut change in std::mem::take(&mut self.waiting) {
-            let (raft, is_late) = (cx.replica.raft(), change.deadline <= cx.now.instant);
+            let raft = cx.replica.raft();
+            let is_late = change.deadline <= cx.now.instant;
             let step = match change.step {
                 Step::Gate(checksum) => (self
                     .import

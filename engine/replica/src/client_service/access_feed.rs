@@ -157,7 +157,8 @@ impl AccessFeed {
     }
 
     fn is_current(&mut self, now: Instant, replica: &Replica) -> bool {
-        let (raft, end) = (replica.raft(), replica.raft().log_end_offset());
+        let raft = replica.raft();
+        let end = replica.raft().log_end_offset();
         let idle_ms = now.ms_since(std::mem::replace(&mut self.followed_at, now));
         let is_serving = self.published.newest.is_some() && !self.published.is_unsure;
         let is_alone = raft.role() == Role::Leader && raft.voters().len() == 1;

@@ -86,11 +86,12 @@ impl AccessImport {
         }
         self.failure.take().map_or(Ok(()), Err)?;
         if self.is_running() {
-            return match is_late {
-                true => Err(timeout_refusal(
+            return if is_late {
+                Err(timeout_refusal(
                     "the import of users and ACLs is still in progress. Try again",
-                )),
-                false => Ok(None),
+                ))
+            } else {
+                Ok(None)
             };
         }
         check_followers(cx)?;

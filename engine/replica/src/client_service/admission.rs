@@ -132,12 +132,13 @@ impl Admission {
                 "the request has no record batch",
             ));
         };
-        let checked = match requester.origin.slot.is_discarded() {
-            true => Err(Refusal::new(
+        let checked = if requester.origin.slot.is_discarded() {
+            Err(Refusal::new(
                 ErrorCode::MESSAGE_TOO_LARGE,
                 "the request is larger than quorate.frame.max.bytes. Send smaller batches",
-            )),
-            false => inspect_produced(&records).map_err(Refusal::of_batch),
+            ))
+        } else {
+            inspect_produced(&records).map_err(Refusal::of_batch)
         };
         let is_malformed = checked.is_err() && !requester.origin.slot.is_discarded();
         let checked = checked.and_then(|found| {
@@ -187,7 +188,8 @@ impl Admission {
             Err(ProduceError::Sequence(error @ SequenceError::OutOfOrder { .. })) => Some(error),
             Err(error) => return Err(Refusal::of_replica(requester, error)),
         };
-        let (connection, epoch) = (requester.connection(), cx.replica.raft().epoch());
+        let connection = requester.connection();
+        let epoch = cx.replica.raft().epoch();
         let state = cx
             .replica
             .derived_state()
@@ -271,10 +273,8 @@ impl Admission {
             .derived_state()
             .filter(|_| record.producer_id >= 0)
         {
-            let (epoch, message) = (
-                cx.replica.raft().epoch(),
-                refusal.message.clone().unwrap_or_default(),
-            );
+            let epoch = cx.replica.raft().epoch();
+            let message = refusal.message.clone().unwrap_or_default();
             self.refused.remember(
                 cx.now.instant,
                 requester.connection(),

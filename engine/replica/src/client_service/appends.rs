@@ -71,9 +71,10 @@ impl Appends {
         }
         let rules = (cx.broker.options.rules, cx.replica.key_rules());
         // A non-leader rejects every batch, so validation is unnecessary.
-        let validation = match cx.broker.takes_appends(cx.replica) {
-            true => self.checks.check_inline(rules, request),
-            false => Some(ValidationResults::default()),
+        let validation = if cx.broker.takes_appends(cx.replica) {
+            self.checks.check_inline(rules, request)
+        } else {
+            Some(ValidationResults::default())
         };
         match validation {
             Some(validation) => self.commits.produce(cx, requester, request, &validation),
@@ -95,9 +96,10 @@ impl Appends {
         let Some(ConnectionQueue { first, mut others }) = self.checks.finish(id) else {
             return;
         };
-        match self.held.must_wait(cx.now.instant, cx.replica) {
-            true => self.held.push(first, request),
-            false => self.commits.produce(cx, first, &mut request, validation),
+        if self.held.must_wait(cx.now.instant, cx.replica) {
+            self.held.push(first, request);
+        } else {
+            self.commits.produce(cx, first, &mut request, validation);
         }
         while let Some((requester, mut request)) = others.pop_front() {
             self.handle_produce(cx, requester, &mut request);

@@ -63,7 +63,8 @@ pub(super) fn with_changes(
     replica: &Replica,
     configs: &[AlteredConfig],
 ) -> Result<(CleanupPolicy, ConditionSettings), ConfigRejection> {
-    let (mut policy, mut settings) = (replica.cleanup_policy(), replica.condition_settings());
+    let mut policy = replica.cleanup_policy();
+    let mut settings = replica.condition_settings();
     for config in configs {
         let value = match config.config_operation {
             SET => config.value.as_deref().or(Some("")),
@@ -74,9 +75,10 @@ pub(super) fn with_changes(
                 return Err((ErrorCode::INVALID_CONFIG, message));
             }
         };
-        let set = match is_of_conditions(config) {
-            true => settings.set(&config.name, value),
-            false => policy.set(&config.name, value),
+        let set = if is_of_conditions(config) {
+            settings.set(&config.name, value)
+        } else {
+            policy.set(&config.name, value)
         };
         set.map_err(|error| match error {
             PolicyError::UnknownSetting { .. } => {
@@ -87,7 +89,8 @@ pub(super) fn with_changes(
         .map_err(|message| (ErrorCode::INVALID_CONFIG, message))?;
     }
     if let Some(machine) = replica.logged_machine() {
-        let (name, has_keys) = (&machine.name, settings.conditions == Conditions::On);
+        let name = &machine.name;
+        let has_keys = settings.conditions == Conditions::On;
         let refusal = |reason| {
             (
                 ErrorCode::INVALID_CONFIG,
@@ -156,9 +159,10 @@ pub(super) fn store_changes(
         return Err(VoterChangeError::NotReady);
     }
     let (policy, settings) = with_changes(replica, configs).expect("they were accepted");
-    match sets_conditions(replica, configs) {
-        true => replica.change_conditions(now, settings, policy),
-        false => replica.change_policy(now, policy),
+    if sets_conditions(replica, configs) {
+        replica.change_conditions(now, settings, policy)
+    } else {
+        replica.change_policy(now, policy)
     }
 }
 
@@ -316,7 +320,8 @@ impl Broker {
         replica: &Replica,
         asked: &DescribeConfigsResource,
     ) -> Result<Vec<DescribedConfig>, ConfigRejection> {
-        let (own, name) = (self.identity.node_id, &asked.resource_name);
+        let own = self.identity.node_id;
+        let name = &asked.resource_name;
         match asked.resource_type {
             kind if self.is_log(kind, name) => Ok(described_configs(replica)
                 .chain(read_only_settings(replica))

@@ -68,7 +68,8 @@ fn refusal(requester: Requester, request: &ApiRequest) -> Answer {
 /// Returns whether `request` needs leadership confirmation, because a deposed leader would answer
 /// it incorrectly.
 pub(super) fn is_needed(cx: &Context, request: &ApiRequest) -> bool {
-    let (broker, replica) = (cx.broker, &*cx.replica);
+    let broker = cx.broker;
+    let replica = &*cx.replica;
     let claims_to_be_current = match request {
         ApiRequest::ListOffsets(request) => {
             super::list_offsets::depends_on_end(request) && broker.serves_reads(replica)

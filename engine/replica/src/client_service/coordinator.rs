@@ -53,11 +53,11 @@ impl Broker {
             error_message: Some(message.to_owned()),
             ..Default::default()
         };
-        let node_id = match self.has_groups(replica) {
-            true => self
-                .advertised_leader(&replica.raft().leader_info())
-                .unwrap_or(-1),
-            false => self.identity.node_id,
+        let node_id = if self.has_groups(replica) {
+            self.advertised_leader(&replica.raft().leader_info())
+                .unwrap_or(-1)
+        } else {
+            self.identity.node_id
         };
         match (key_type, self.endpoint_for(origin, node_id)) {
             (KEY_TYPE_GROUP, Some(endpoint)) => Coordinator {

@@ -416,9 +416,12 @@ impl Broker {
                 let voters = replica.raft().located_voters();
                 let voters = voters.voters().iter();
                 // A leader may have moved since the configuration was written.
-                let announced = |id| match leader.leader_id == Some(id) {
-                    true => leader.endpoint.clone(),
-                    false => None,
+                let announced = |id| {
+                    if leader.leader_id == Some(id) {
+                        leader.endpoint.clone()
+                    } else {
+                        None
+                    }
                 };
                 let endpoint_of = |voter: &Voter| {
                     announced(voter.key.id).unwrap_or_else(|| voter.endpoint.clone())

@@ -136,7 +136,8 @@ impl Forwards {
         if self.waiting.is_empty() {
             return;
         }
-        let (now, leader) = (cx.now.instant, cx.replica.raft().leader_info().leader_id);
+        let now = cx.now.instant;
+        let leader = cx.replica.raft().leader_info().leader_id;
         let is_late = |one: &mut ForwardedRequest| {
             one.deadline <= now || (leader.is_some() && leader != one.leader)
         };

@@ -136,7 +136,8 @@ impl PendingRequests for Groups {
 impl Groups {
     /// Creates the coordinator once this node is the leader and the stored groups are available.
     fn load(&mut self, cx: &Context) {
-        let (replica, topic) = (&*cx.replica, &cx.broker.identity.topic_name);
+        let replica = &*cx.replica;
+        let topic = &cx.broker.identity.topic_name;
         if self.coordinator.is_none()
             && replica.raft().role() == Role::Leader
             && let Some(states) = replica.derived_state()
@@ -164,10 +165,8 @@ impl Groups {
             }
             stored.is_err()
         });
-        let (end, is_stored) = (
-            cx.replica.group_records_end(),
-            self.unlogged_changes.is_empty(),
-        );
+        let end = cx.replica.group_records_end();
+        let is_stored = self.unlogged_changes.is_empty();
         let is_committed = is_stored && cx.replica.raft().high_watermark() >= Some(end);
         for (requester, response) in out {
             match refusal_for_member(&response).filter(|_| !is_committed) {
@@ -226,18 +225,17 @@ impl Groups {
         if let Some(refusal) = self.refuse_group(cx, requester, &request) {
             return cx.respond(requester, refusal);
         }
-        let (at, version, topic) = (
-            cx.now.instant,
-            requester.origin.version,
-            &cx.broker.identity.topic_name,
-        );
+        let at = cx.now.instant;
+        let version = requester.origin.version;
+        let topic = &cx.broker.identity.topic_name;
         self.load(cx);
         let groups = self
             .coordinator
             .as_mut()
             .expect("a leader that knows its members");
         let end_before = cx.replica.group_records_end();
-        let (log, mut out) = (&mut Log(cx.replica, cx.now), Vec::new());
+        let log = &mut Log(cx.replica, cx.now);
+        let mut out = Vec::new();
         match request {
             ApiRequest::JoinGroup(request) => {
                 groups.join(at, requester, version, request, &mut out)
@@ -304,7 +302,8 @@ impl Groups {
         requester: Requester,
         request: &ApiRequest,
     ) -> Option<ApiResponse> {
-        let (raft, has_groups) = (cx.replica.raft(), cx.broker.has_groups(cx.replica));
+        let raft = cx.replica.raft();
+        let has_groups = cx.broker.has_groups(cx.replica);
         let is_loading = || {
             let waiting: usize = self.waiting.iter().map(|one| one.offsets).sum();
             !cx.broker.has_lease
@@ -321,7 +320,8 @@ impl Groups {
                 (ErrorCode::COORDINATOR_LOAD_IN_PROGRESS, NOT_NOW)
             }
             ApiRequest::OffsetFetch(request) if !has_groups => {
-                let (none, version) = (GroupOffsets::default(), requester.origin.version);
+                let none = GroupOffsets::default();
+                let version = requester.origin.version;
                 return Some(fetch_offsets(&none, "", version, request).into());
             }
             _ if !has_groups => {

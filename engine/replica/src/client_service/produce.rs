@@ -111,7 +111,8 @@ impl Commits {
         }
         let mut response = ProduceResponse::default();
         let mut batches = Few::new();
-        let (mut end, mut round) = (None, None);
+        let mut end = None;
+        let mut round = None;
         let mut refused = None;
         let mut is_behind_append = false;
         let mut needs_search = false;
@@ -272,7 +273,8 @@ impl Commits {
     /// response passes through here.
     #[inline(always)]
     fn finish_append(&mut self, mut append: Append) -> Answer {
-        let (requester, arrived) = (append.requester, append.arrived);
+        let requester = append.requester;
+        let arrived = append.arrived;
         for (partition, batch) in append.results() {
             let Some(batch) = batch else { continue };
             let error = partition.error_code;
@@ -376,7 +378,8 @@ fn request_level_error(broker: &Broker, replica: &Replica, acks: i16) -> Option<
 }
 
 fn name_leader(broker: &Broker, replica: &Replica, append: &mut Append) {
-    let (leader, response) = (&replica.raft().leader_info(), &mut append.response);
+    let leader = &replica.raft().leader_info();
+    let response = &mut append.response;
     let partitions = response
         .responses
         .iter_mut()

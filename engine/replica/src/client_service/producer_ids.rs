@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn producer_ids_are_nonnegative_and_distinct() {
-        let (mut one, mut other) = (ProducerIds::new(1), ProducerIds::new(2));
+        let mut one = ProducerIds::new(1);
+        let mut other = ProducerIds::new(2);
         let ids: HashSet<i64> = (0..1000).flat_map(|_| [one.next(), other.next()]).collect();
         assert_eq!(ids.len(), 2000);
         assert!(ids.iter().all(|id| *id >= 0));

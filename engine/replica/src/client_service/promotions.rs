@@ -32,7 +32,8 @@ impl Broker {
             .guard
             .as_ref()
             .filter(|guard| guard.restricts_nodes())?;
-        let (raft, source) = (replica.raft(), guard.admitted_by(node));
+        let raft = replica.raft();
+        let source = guard.admitted_by(node);
         if source == AdmittedBy::OwnFiles {
             return Some(format!(
                 "node {node} cannot become a voter yet, because only the leader's files have its \
@@ -84,7 +85,8 @@ impl Broker {
         {
             return;
         }
-        let (raft, problems) = (replica.raft(), &self.options.problems);
+        let raft = replica.raft();
+        let problems = &self.options.problems;
         let reassignment = raft
             .voters_record()
             .and_then(|record| record.reassignment.as_ref());

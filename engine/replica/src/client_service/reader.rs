@@ -67,9 +67,10 @@ impl Reader {
     /// see trailing control records, which repairs need.
     pub(super) fn end(&self, replica: &Replica) -> Option<Offset> {
         let committed = replica.raft().high_watermark()?;
-        match self.requester.lane == Lane::Controllers || self.requested_offset >= committed {
-            true => Some(committed),
-            false => Some(replica.visible_end()?.max(self.requested_offset)),
+        if self.requester.lane == Lane::Controllers || self.requested_offset >= committed {
+            Some(committed)
+        } else {
+            Some(replica.visible_end()?.max(self.requested_offset))
         }
     }
 
@@ -135,7 +136,8 @@ impl Reader {
 fn without_control(parts: &[Bytes]) -> Vec<Bytes> {
     let mut kept = Vec::new();
     for part in parts {
-        let (mut from, mut at) = (0, 0);
+        let mut from = 0;
+        let mut at = 0;
         while let Ok(header) = BatchHeader::parse(&part[at..]) {
             if header.is_control() {
                 kept.push(part.slice(from..at));

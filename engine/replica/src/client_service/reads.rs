@@ -390,7 +390,8 @@ impl Readers {
         // The read that the last response came from.
         let mut last = None;
         for mut reader in woken.drain(..) {
-            let (read, responses) = (reader.plain_read(), cx.responses.len());
+            let read = reader.plain_read();
+            let responses = cx.responses.len();
             if read.is_some() && read == last && self.copy_last_response(cx, &mut reader) {
                 cx.respond(reader.requester, reader.response);
             } else {
@@ -434,11 +435,11 @@ impl Readers {
         {
             let due = |reader: &mut Reader| is_exhausted || reader.deadline <= cx.now.instant;
             for mut reader in self.parked.extract_if(.., due).collect::<Vec<_>>() {
-                match reader.stop_waiting_for_min_bytes() {
-                    true => self.read(cx, reader),
-                    false => cx
-                        .responses
-                        .push(empty_response(cx.broker, cx.replica, reader)),
+                if reader.stop_waiting_for_min_bytes() {
+                    self.read(cx, reader);
+                } else {
+                    cx.responses
+                        .push(empty_response(cx.broker, cx.replica, reader));
                 }
             }
             self.parked_until = self.parked.iter().map(|reader| reader.deadline).min();
@@ -540,7 +541,8 @@ fn fill_offsets(broker: &Broker, replica: &Replica, reader: &mut Reader) {
         Some(end) if end == reader.start => Some(reader.requested_offset),
         end => end,
     };
-    let (partition, earliest) = (reader.partition_mut(), replica.earliest_offset());
+    let partition = reader.partition_mut();
+    let earliest = replica.earliest_offset();
     partition.log_start_offset = end.map_or(earliest, |end| end.min(earliest));
     let end = end.unwrap_or(Offset(-1));
     (partition.high_watermark, partition.last_stable_offset) = (end, end);

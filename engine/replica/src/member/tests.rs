@@ -83,7 +83,8 @@ impl Harness {
         let log = LogConfig::new("/log-0".into(), [7; 16]);
         let log = open_log(SimDisk::new(), log, Epoch(0)).expect("an empty log");
         let mut outputs = Outputs::new();
-        let (election, state) = (ElectionState::default(), LogState::default());
+        let election = ElectionState::default();
+        let state = LogState::default();
         let mut raft = Raft::new(config, election, state, now.instant, &mut outputs);
         raft.identify(now.instant, own, &[]);
         let identity = Identity {

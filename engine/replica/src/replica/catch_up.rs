@@ -70,9 +70,10 @@ impl<R> CatchUp<R> {
             } else {
                 slow.saturating_add(1)
             };
-            self.pacer.set_rate(match *slow < SLOW_FLUSHES_MAX {
-                true => LOCAL_BYTES_PER_S,
-                false => Pacer::BYTES_PER_S,
+            self.pacer.set_rate(if *slow < SLOW_FLUSHES_MAX {
+                LOCAL_BYTES_PER_S
+            } else {
+                Pacer::BYTES_PER_S
             });
         }
     }

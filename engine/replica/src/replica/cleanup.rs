@@ -166,9 +166,10 @@ impl Replica {
 
     /// Returns the offset below which this replica serves at most one record per key.
     fn reported_end(&self) -> Offset {
-        match self.may_repeat_keys() {
-            true => Offset(0),
-            false => self.compacted_end(),
+        if self.may_repeat_keys() {
+            Offset(0)
+        } else {
+            self.compacted_end()
         }
     }
 
@@ -200,12 +201,12 @@ impl Replica {
     /// Returns the earliest offset for ListOffsets, which is `end` if retention has removed all
     /// data.
     pub(crate) fn listed_earliest_offset(&self, end: Offset) -> Offset {
-        match self.is_emptied() {
-            true => end,
-            false => self
-                .earliest_offset()
+        if self.is_emptied() {
+            end
+        } else {
+            self.earliest_offset()
                 .max(self.cleaner.empty_until)
-                .min(end),
+                .min(end)
         }
     }
 
@@ -292,9 +293,10 @@ impl Replica {
     }
 
     fn check_clock(&self, now: Now) -> ClockCheck {
-        match self.cleaner.is_mutant(CleanupMutant::ClockUnchecked) {
-            true => ClockCheck::Agreed(now.wall_ms),
-            false => (self.cleaner.clock).limit(now, ClockCheck::of(now, &self.raft)),
+        if self.cleaner.is_mutant(CleanupMutant::ClockUnchecked) {
+            ClockCheck::Agreed(now.wall_ms)
+        } else {
+            (self.cleaner.clock).limit(now, ClockCheck::of(now, &self.raft))
         }
     }
 
@@ -358,7 +360,8 @@ impl Replica {
 
     /// Returns a plan for the retention or compaction work that is due, if any.
     pub(super) fn plan_cleanup(&mut self, now: Now) -> Option<SnapshotPlan> {
-        let (policy, committed) = (self.policy_if_committed()?, self.raft.high_watermark()?);
+        let policy = self.policy_if_committed()?;
+        let committed = self.raft.high_watermark()?;
         if self.should_persist_ages(now, &policy) {
             let keep = CleanupPolicy::default();
             let plan = self.new_plan(keep, committed, now.wall_ms);
@@ -388,7 +391,8 @@ impl Replica {
         end: Offset,
         wall_ms: i64,
     ) -> SnapshotPlan {
-        let (newest, limits) = (self.snapshot(), self.snapshots.limits);
+        let newest = self.snapshot();
+        let limits = self.snapshots.limits;
         let cluster_id = self.cluster_id();
         SnapshotPlan::new(
             &self.index,
@@ -456,7 +460,8 @@ impl Replica {
         policy: CleanupPolicy,
         committed: Offset,
     ) -> Option<SnapshotPlan> {
-        let (start, is_current) = (self.snapshot_start(), self.is_caught_up(now));
+        let start = self.snapshot_start();
+        let is_current = self.is_caught_up(now);
         let told = self.cleanup_progress();
         let tombstones_end = told.map_or(Offset(0), |told| told.tombstones_end);
         let is_dirty = self.data_end().min(committed) > start
@@ -472,9 +477,10 @@ impl Replica {
             let _ = self.append_as_leader(now, &filler_batch(now.wall_ms), 1);
         }
         // Compacting up to the leader's log start is safe under any policy.
-        let end = match is_current {
-            true => committed,
-            false => committed.min(self.raft.leader_log_start()),
+        let end = if is_current {
+            committed
+        } else {
+            committed.min(self.raft.leader_log_start())
         };
         let end = end.min(self.index.flushed_end());
         let bytes = (self.index.bytes_from(start)).saturating_sub(self.index.bytes_from(end));
@@ -485,9 +491,10 @@ impl Replica {
         self.cleaner.dirty_since = None;
         let plan = self.new_plan(policy, end, now.wall_ms);
         Some(
-            match self.cleaner.is_mutant(CleanupMutant::DeletionsExpireAlone) {
-                true => plan,
-                false => plan.with_tombstones_end(tombstones_end),
+            if self.cleaner.is_mutant(CleanupMutant::DeletionsExpireAlone) {
+                plan
+            } else {
+                plan.with_tombstones_end(tombstones_end)
             },
         )
     }

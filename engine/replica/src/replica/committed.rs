@@ -79,13 +79,12 @@ impl Replica {
             return CommittedRead::NotAvailable;
         }
         if from < self.segments_served_from() {
-            return match self.may_read_disk() && self.reads.has_free_consumer_slot() {
-                true => {
-                    let id = self.note_read(PendingRead::Consumer);
-                    self.read_snapshot(id, from, bytes_max);
-                    CommittedRead::Pending(id)
-                }
-                false => CommittedRead::Busy,
+            return if self.may_read_disk() && self.reads.has_free_consumer_slot() {
+                let id = self.note_read(PendingRead::Consumer);
+                self.read_snapshot(id, from, bytes_max);
+                CommittedRead::Pending(id)
+            } else {
+                CommittedRead::Busy
             };
         }
         self.read_uncompacted(from, bytes_max, high_watermark)
@@ -162,7 +161,8 @@ impl Replica {
                 return self.read_snapshot(id, below, bytes_max);
             }
             Ok(_) => {
-                let (start, end) = (below, self.visible_end().unwrap_or_default());
+                let start = below;
+                let end = self.visible_end().unwrap_or_default();
                 match self.tail.read(start, bytes_max, end) {
                     Some(parts) => Ok(parts.concat().into()),
                     None if !self.may_read_disk() => Err(ErrorCode::KAFKA_STORAGE_ERROR),

@@ -127,7 +127,8 @@ impl Replica {
             self.check_conditions(keys, info.count)?;
         } else if info.codec == Codec::None && (has_conditions || self.derived.keys.index.is_some())
         {
-            let (header, hasher) = (BatchHeader::parse(batch)?, self.derived.keys.hasher);
+            let header = BatchHeader::parse(batch)?;
+            let hasher = self.derived.keys.hasher;
             let mut keys = std::mem::take(&mut self.derived.keys.scratch);
             keys.read(
                 hasher,
@@ -149,7 +150,8 @@ impl Replica {
         if let Some(record) = keys.misspelt {
             self.derived_state().ok_or(AppendError::NotReady)?;
             if self.served_conditions() != Conditions::Off {
-                let (index, fault) = (record.cast_signed(), MISSPELT);
+                let index = record.cast_signed();
+                let fault = MISSPELT;
                 return Err(BatchError::Record { index, fault }.into());
             }
         }
@@ -169,10 +171,8 @@ impl Replica {
                 return Err(AppendError::NotReady);
             }
         }
-        let (base, max) = (
-            self.raft.log_end_offset(),
-            self.condition_settings().keys_max,
-        );
+        let base = self.raft.log_end_offset();
+        let max = self.condition_settings().keys_max;
         let data_end = self.derived.replay.state().data_end.min(base);
         // Offsets in the gap after a restore belong to lost records, so they must not match.
         let restored = self.snapshot().filter(|_| self.raft.history().origin != 0);

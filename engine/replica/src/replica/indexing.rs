@@ -50,7 +50,8 @@ impl Replica {
     /// Looks up a key's latest state. The result's `end` is the high watermark if that state is
     /// known to be committed, and the log end offset otherwise.
     pub(crate) fn key_state(&self, key: Option<KeyHash>) -> Option<KeyState> {
-        let (index, committed) = (self.current_keys()?, self.raft.high_watermark()?);
+        let index = self.current_keys()?;
+        let committed = self.raft.high_watermark()?;
         self.derived_state()?;
         let offset = key.and_then(|key| index.get(key));
         let is_committed = match offset {
@@ -113,7 +114,8 @@ impl Replica {
             return self.derived.keys.clear();
         }
         // Retention left over from an earlier `cleanup.policy=delete` may still remove records.
-        let (earliest, keys) = (self.earliest_offset(), &mut self.derived.keys);
+        let earliest = self.earliest_offset();
+        let keys = &mut self.derived.keys;
         if keys.index.is_none() || keys.start != earliest {
             keys.begin(earliest);
         }

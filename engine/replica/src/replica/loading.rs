@@ -190,7 +190,9 @@ impl Replica {
         if number != self.loading.chunk_sequence {
             return;
         }
-        let (at, id, stored) = (now.instant, download.id(), download.stored());
+        let at = now.instant;
+        let id = download.id();
+        let stored = download.stored();
         match result {
             Ok(None) => {
                 self.loading.download = Some(download);

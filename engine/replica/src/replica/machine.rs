@@ -73,7 +73,8 @@ impl Replica {
 
     /// Transfers leadership to `successor` because the local state machine cannot keep up.
     pub fn hand_over_for_state(&mut self, now: Now, successor: NodeId) {
-        let (raft, outputs) = (&mut self.raft, &mut self.outputs);
+        let raft = &mut self.raft;
+        let outputs = &mut self.outputs;
         raft.hand_over_for_state(now.instant, successor, outputs);
         self.is_replication_only = false;
         self.process_outputs(now);
@@ -150,9 +151,10 @@ impl Replica {
     /// Returns the size of the flushed log from `offset` on, in bytes.
     #[must_use]
     pub fn bytes_after(&self, offset: Offset) -> u64 {
-        match offset < self.index.flushed_end() {
-            true => self.index.bytes_from(offset),
-            false => 0,
+        if offset < self.index.flushed_end() {
+            self.index.bytes_from(offset)
+        } else {
+            0
         }
     }
 
@@ -200,9 +202,10 @@ impl Replica {
             .machine
             .pending_save
             .take_if(|save| save.state.end <= self.index.flushed_end())?;
-        let cleanup = match self.saves_state() && save.state.end > self.snapshot_start() {
-            true => Cleanup::Delete,
-            false => Cleanup::Keep,
+        let cleanup = if self.saves_state() && save.state.end > self.snapshot_start() {
+            Cleanup::Delete
+        } else {
+            Cleanup::Keep
         };
         let policy = CleanupPolicy {
             cleanup,

@@ -143,9 +143,10 @@ impl Replica {
         let has_no_members = self
             .derived_state()
             .is_some_and(|known| known.group_members.bytes() == 0);
-        let build = match has_no_members {
-            true => leader_change_batch,
-            false => leader_change_keeping_members,
+        let build = if has_no_members {
+            leader_change_batch
+        } else {
+            leader_change_keeping_members
         };
         let bytes = build(base_offset, epoch, now.wall_ms, &change).into();
         self.group_records_end = Offset(base_offset.0 + 1);

@@ -126,7 +126,8 @@ impl Replica {
             .raft
             .append(now.instant, count)
             .map_err(|refused| refused.leader)?;
-        let (base_offset, epoch) = (appended.base_offset, appended.epoch);
+        let base_offset = appended.base_offset;
+        let epoch = appended.epoch;
         let end_offset = Offset(base_offset.0 + i64::from(count));
         let bytes = self.tail.place(batch.into(), base_offset, epoch);
         self.append(

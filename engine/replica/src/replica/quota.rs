@@ -118,9 +118,10 @@ impl Replica {
     pub(super) fn quota_start_offset(&self) -> Offset {
         let last = Offset(self.index.flushed_end().0 - 1);
         let is_only_segment = || self.index.segment_of(last) == Some(self.index.log_start());
-        match self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
-            true => self.snapshot_start(),
-            false => self.index.log_start(),
+        if self.log_bytes_max.is_some() && self.snapshot().is_some() && is_only_segment() {
+            self.snapshot_start()
+        } else {
+            self.index.log_start()
         }
     }
 

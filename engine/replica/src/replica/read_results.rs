@@ -42,9 +42,10 @@ impl Replica {
                 let unreadable = self.index.unreadable(&error);
                 // An undamaged voter is about to take over, so make the requester look for the
                 // leader and retry.
-                let code = match unreadable.is_some() && self.raft.has_sounder_voter() {
-                    true => ErrorCode::KAFKA_STORAGE_ERROR,
-                    false => error_code_of(&error),
+                let code = if unreadable.is_some() && self.raft.has_sounder_voter() {
+                    ErrorCode::KAFKA_STORAGE_ERROR
+                } else {
+                    error_code_of(&error)
                 };
                 damaged = unreadable;
                 self.damaged_records = self.damaged_records.or(unreadable);

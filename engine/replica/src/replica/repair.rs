@@ -87,9 +87,10 @@ impl Replica {
         if self.damage.damaged_ranges.is_empty() || snapshot == RepairState::Lacking {
             return snapshot;
         }
-        match self.damage.tries.are_many() {
-            false => RepairState::Repairing,
-            true => RepairState::Lacking,
+        if self.damage.tries.are_many() {
+            RepairState::Lacking
+        } else {
+            RepairState::Repairing
         }
     }
 

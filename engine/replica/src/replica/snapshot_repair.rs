@@ -130,9 +130,10 @@ impl Replica {
         }
         // An undamaged voter is about to take over, so make the requester look for the leader and
         // retry.
-        let code = match self.raft.has_sounder_voter() {
-            true => ErrorCode::KAFKA_STORAGE_ERROR,
-            false => super::error_code_of(&error),
+        let code = if self.raft.has_sounder_voter() {
+            ErrorCode::KAFKA_STORAGE_ERROR
+        } else {
+            super::error_code_of(&error)
         };
         self.emit(Work::ReadFault(error));
         code
@@ -202,9 +203,10 @@ impl Replica {
         let start = check.suspect_position.take().unwrap_or_else(|| {
             let start = check.next;
             let is_last = start + piece >= newest.bytes;
-            let pause_ms = match is_last {
-                true => check_pause_ms(newest.bytes.div_ceil(piece)),
-                false => SCRUB_PAUSE_MS,
+            let pause_ms = if is_last {
+                check_pause_ms(newest.bytes.div_ceil(piece))
+            } else {
+                SCRUB_PAUSE_MS
             };
             check.next = if is_last { 0 } else { start + piece };
             check.check_at = now.instant.plus_ms(pause_ms);

@@ -306,7 +306,8 @@ impl Replica {
             self.is_space_scarce() || waiting_bytes > OVERDUE_INTERVALS * self.snapshots.interval();
         let plan = plan.late(is_late);
         let progress = self.snapshots.begin_creation(plan.work_bytes());
-        let (index, limits) = (&self.index, self.snapshots.limits);
+        let index = &self.index;
+        let limits = self.snapshots.limits;
         let task = SnapshotTask::Make {
             plan: Box::new(plan),
             dir: index.dir().to_path_buf(),
@@ -340,9 +341,12 @@ impl Replica {
         // The leader's snapshot has replaced the files that this one was made of.
         let is_outdated =
             self.snapshots.newest().map(|one| one.id.offset) > self.snapshots.base_snapshot_end;
-        let made = made.map_err(|error| match is_outdated {
-            true => SnapshotError::Stopped,
-            false => error,
+        let made = made.map_err(|error| {
+            if is_outdated {
+                SnapshotError::Stopped
+            } else {
+                error
+            }
         });
         self.record_snapshot_result(now, made.as_ref().map(Option::is_some));
         match made {
@@ -393,11 +397,13 @@ impl Replica {
         if self.is_snapshot_damaged() {
             return;
         }
-        let (start, end) = (self.index.log_start(), newest.id.offset);
+        let start = self.index.log_start();
+        let end = newest.id.offset;
         let held_bytes = RETAINED_LOG_FACTOR_MAX * (newest.bytes + self.snapshots.interval());
-        let mut limit = match self.index.bytes() > held_bytes || self.is_space_scarce() {
-            true => end,
-            false => end.min(self.read_from(now, start)),
+        let mut limit = if self.index.bytes() > held_bytes || self.is_space_scarce() {
+            end
+        } else {
+            end.min(self.read_from(now, start))
         };
         if let Some(needed) = self.machine.needed_from.filter(|_| !self.is_space_scarce()) {
             limit = limit.min(needed);
@@ -411,9 +417,10 @@ impl Replica {
         let is_emptied =
             newest.earliest_offset() == Some(end) && limit == self.raft.log_end_offset();
         let last = Offset(self.index.flushed_end().0 - 1);
-        let base = match is_emptied && last.0 + 1 == end.0 {
-            true => Some(end),
-            false => self.index.segment_of(limit.min(last)),
+        let base = if is_emptied && last.0 + 1 == end.0 {
+            Some(end)
+        } else {
+            self.index.segment_of(limit.min(last))
         };
         let Some(base) = base.filter(|base| *base > start) else {
             return;

@@ -182,9 +182,10 @@ impl Replica {
     pub(super) fn maintain_disk_space(&mut self, now: Now) {
         self.remove_old_snapshots(now);
         // A state machine snapshot needs the same reservation as a compacted one.
-        let cleanup = match self.snapshot().is_some_and(|info| info.state.is_some()) {
-            true => Cleanup::Compact,
-            false => self.cleanup_policy().cleanup,
+        let cleanup = if self.snapshot().is_some_and(|info| info.state.is_some()) {
+            Cleanup::Compact
+        } else {
+            self.cleanup_policy().cleanup
         };
         let is_needless = match cleanup {
             Cleanup::Keep => !self.saves_state(),
@@ -198,7 +199,8 @@ impl Replica {
             self.space.forget_failures();
             self.report_disk_space(now);
         }
-        let (space, snapshots) = (&self.space, &self.snapshots);
+        let space = &self.space;
+        let snapshots = &self.snapshots;
         // Each of these operations occupies disk space temporarily.
         let is_busy =
             space.tasks_in_flight > 0 || self.loading.has_file() || snapshots.is_trimming();
@@ -304,10 +306,8 @@ impl Replica {
         is_due: bool,
     ) -> Option<(Offset, CleanupPolicy)> {
         let space = &self.space;
-        let (start, end) = (
-            self.snapshot_start(),
-            committed.min(self.index.flushed_end()),
-        );
+        let start = self.snapshot_start();
+        let end = committed.min(self.index.flushed_end());
         let is_possible = |wanted: &Offset| start < *wanted && *wanted <= end;
         let wanted = self.raft.wanted_snapshot().filter(is_possible);
         match policy.cleanup {

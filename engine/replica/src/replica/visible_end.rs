@@ -10,7 +10,8 @@ use quorate_raft::Offset;
 impl Replica {
     /// Returns the end of the committed data records, as reported by ListOffsets, if it is known.
     pub(crate) fn latest_offset(&self) -> Option<Offset> {
-        let (committed, states) = (self.raft.high_watermark()?, self.derived_state()?);
+        let committed = self.raft.high_watermark()?;
+        let states = self.derived_state()?;
         let data_end = self.derived.replay.data_end_before(committed);
         let readable_from = self.snapshot().and_then(|info| info.readable_from);
         let least = readable_from.unwrap_or(self.raft.log_start_offset());

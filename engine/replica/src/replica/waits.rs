@@ -24,13 +24,14 @@ impl Replica {
             if raft.history().origin != 0 && !raft.voters().is_empty() {
                 return Some(EARLIER_RESTORE.to_owned());
             }
-            return Some(match raft.voters().is_empty() {
-                true => "waiting for the leader of the quorum that this node joins".to_owned(),
-                false => "this directory is new, but its quorum exists already. The node waits \
+            return Some(if raft.voters().is_empty() {
+                "waiting for the leader of the quorum that this node joins".to_owned()
+            } else {
+                "this directory is new, but its quorum exists already. The node waits \
                           for a leader, and does not vote. If the others have restored a backup, \
                           restore it here too. If a majority has lost its disks, see \"If the \
                           majority is lost for good\" in docs/repair.md"
-                    .to_owned(),
+                    .to_owned()
             });
         }
         if raft.gap() == Gap::Agreed {

@@ -150,7 +150,8 @@ impl ValidationResults {
                 let header = BatchHeader::parse(batch)?;
                 if header.codec() != Codec::None && (checked.has_conditions || key_rules.is_indexed)
                 {
-                    let (mut keys, limit) = (BatchKeys::default(), ENTRIES_MAX - self.key_count);
+                    let mut keys = BatchKeys::default();
+                    let limit = ENTRIES_MAX - self.key_count;
                     let plain = decompressor.plain(&header, batch, bytes_max)?;
                     keys.read(key_rules.hasher, &header, plain, Some(limit))?;
                     self.key_count += keys.len();

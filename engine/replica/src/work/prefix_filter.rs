@@ -31,7 +31,8 @@ fn batches_in(slice: &[Bytes]) -> impl Iterator<Item = (BatchHeader, &[u8])> {
 
 /// Returns whether the slice can be filtered inline: it is small, uncompressed and reaches `end`.
 pub(crate) fn can_run_inline(slice: &[Bytes], end: Offset) -> bool {
-    let (mut bytes, mut reached) = (0, Offset(0));
+    let mut bytes = 0;
+    let mut reached = Offset(0);
     for (header, _) in batches_in(slice) {
         (bytes, reached) = (bytes + header.size, header.end_offset());
         if bytes > INLINE_BYTES_MAX || header.codec() != Codec::None {
@@ -51,7 +52,9 @@ pub(crate) fn filter(
     let wanted = |record: KeyedRecord<'_>| {
         record.offset >= from && record.key.is_some_and(|key| key.starts_with(prefix))
     };
-    let (mut records, mut end, mut plain_bytes) = (Vec::new(), from, 0);
+    let mut records = Vec::new();
+    let mut end = from;
+    let mut plain_bytes = 0;
     for (header, batch) in batches_in(slice) {
         end = end.max(header.end_offset());
         if header.is_control() {

@@ -212,9 +212,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 fn run_chain(chain: &mut Vec<DiskOp>, ended: &mut Vec<Completion>) {
     let mut broken = false;
     for mut step in chain.drain(..) {
-        let result = match broken {
-            true => -libc::ECANCELED,
-            false => execute(&mut step.op),
+        let result = if broken {
+            -libc::ECANCELED
+        } else {
+            execute(&mut step.op)
         };
         broken |= !step.op.is_complete(result);
         ended.push(step.end(result));

@@ -184,7 +184,8 @@ impl Sockets {
     pub(super) fn on_events(&mut self, slots: &mut Slots, out: &mut Vec<Completion>) {
         let broken = EventFlags::HUP | EventFlags::ERR;
         for at in 0..self.events.len() {
-            let (data, flags) = (self.events[at].data.u64(), self.events[at].flags);
+            let data = self.events[at].data.u64();
+            let flags = self.events[at].flags;
             if data == WAKE {
                 continue;
             }
@@ -328,9 +329,10 @@ fn connect_result(socket: &OwnedFd) -> Result<(), Errno> {
         return Err(Errno::INPROGRESS);
     }
     socket_error(socket)??;
-    match state.contains(PollFlags::HUP) {
-        true => Err(Errno::CONNABORTED),
-        false => Ok(()),
+    if state.contains(PollFlags::HUP) {
+        Err(Errno::CONNABORTED)
+    } else {
+        Ok(())
     }
 }
 

@@ -28,7 +28,8 @@ fn pair() -> (TcpStream, Arc<OwnedFd>) {
 }
 
 fn receive(ring: &mut Threads, socket: &Arc<OwnedFd>, user: u64) {
-    let (socket, buf) = (socket.clone(), Vec::with_capacity(100));
+    let socket = socket.clone();
+    let buf = Vec::with_capacity(100);
     ring.push(Op::Recv { socket, buf }, user, false);
 }
 

@@ -88,7 +88,8 @@ fn failed_enter_keeps_the_operation_and_its_buffer() {
         libc::ENOMEM,
         libc::EBADF,
     ] {
-        let (mut ring, file) = (tiny(), scratch_file());
+        let mut ring = tiny();
+        let file = scratch_file();
         ring.write(&file, 0, block(7), 1, true);
         ring.fdatasync(&file, 2);
         ring.enter_faults.push_back(errno);
@@ -113,7 +114,8 @@ fn failed_enter_keeps_the_operation_and_its_buffer() {
 }
 
 fn every_operation_ends_once_though_every_third_enter_fails() {
-    let (mut ring, file) = (tiny(), scratch_file());
+    let mut ring = tiny();
+    let file = scratch_file();
     let mut seen = [0; 500];
     for user in 0..500 {
         ring.write(&file, user * 4096, block(user as u8), user, false);
@@ -153,8 +155,10 @@ fn every_operation_ends_once_though_every_third_enter_fails() {
 fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
     // A flush that is tried only once, at the moment its write ends, is lost when the queue is full
     // just then, and the commit behind it waits for ever.
-    let (mut ring, file) = (tiny(), scratch_file());
-    let (mut flushed, mut out) = (0, Vec::new());
+    let mut ring = tiny();
+    let file = scratch_file();
+    let mut flushed = 0;
+    let mut out = Vec::new();
     for user in 0..300 {
         ring.write(&file, user * 4096, block(1), user, false);
     }
@@ -185,7 +189,8 @@ fn every_flush_ends_though_its_submission_fails_and_the_queue_is_full() {
 
 fn interrupted_receive_is_retried_with_its_buffer() {
     let (ours, theirs) = std::os::unix::net::UnixStream::pair().unwrap();
-    let (mut ring, socket) = (tiny(), Arc::new(OwnedFd::from(theirs)));
+    let mut ring = tiny();
+    let socket = Arc::new(OwnedFd::from(theirs));
     ring.recv(&socket, Vec::with_capacity(100), 7);
     // Simulate a submitted receive that a signal interrupted.
     let key = ring.backlog.pop_front().unwrap().key;
@@ -206,7 +211,8 @@ fn interrupted_receive_is_retried_with_its_buffer() {
 
 fn chain_is_never_cut_by_a_full_submission_queue() {
     // Seven writes leave room for one entry; the chain of three must go in later, but whole.
-    let (mut ring, file) = (tiny(), scratch_file());
+    let mut ring = tiny();
+    let file = scratch_file();
     for user in 0..7 {
         ring.write(&file, user * 4096, block(1), user, false);
     }
@@ -242,7 +248,8 @@ fn broken_chain_flushes_nothing() {
 }
 
 fn disk_operations_never_exceed_the_completion_queue() {
-    let (mut ring, file) = (tiny(), scratch_file());
+    let mut ring = tiny();
+    let file = scratch_file();
     for user in 0..200 {
         ring.write(&file, user * 4096, block(1), user, true);
         ring.fdatasync(&file, user);
@@ -272,7 +279,8 @@ fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
         "the late write ended the read"
     );
 
-    let (state, waker) = (ring.wake.clone(), ring.waker());
+    let state = ring.wake.clone();
+    let waker = ring.waker();
     let other = std::thread::spawn(move || {
         while !state.is_asleep() {
             std::hint::spin_loop();
@@ -293,7 +301,8 @@ fn late_write_of_an_old_wake_up_does_not_swallow_the_next() {
 
 fn completions_beyond_the_queue_are_fetched_from_the_kernel() {
     // Receiving from a file fails at once: 200 completions for 32 places before we look.
-    let (mut ring, file) = (tiny(), scratch_file());
+    let mut ring = tiny();
+    let file = scratch_file();
     for user in 0..200 {
         ring.recv(&file, Vec::with_capacity(1), user);
     }
@@ -318,7 +327,8 @@ fn incomplete_linked_chain_is_refused() {
 }
 
 fn cancelling_what_was_not_submitted_gives_the_buffer_back() {
-    let (mut ring, file) = (tiny(), scratch_file());
+    let mut ring = tiny();
+    let file = scratch_file();
     ring.recv(&file, Vec::with_capacity(10), 5);
     ring.write(&file, 0, block(1), 5, false);
     ring.cancel_all_of(5);

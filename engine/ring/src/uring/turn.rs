@@ -59,7 +59,8 @@ impl Uring {
     fn wait_for_events(&mut self, wait: Wait, out: &mut Vec<Completion>) -> io::Result<()> {
         loop {
             let before = (self.counters.wakes, out.len());
-            let (ended, quiet) = (self.counters.completions, self.quiet_completions.len());
+            let ended = self.counters.completions;
+            let quiet = self.quiet_completions.len();
             match wait {
                 Wait::No => self.enter_if_useful()?,
                 Wait::Until { .. } => self.sleep()?,
@@ -364,7 +365,8 @@ impl Uring {
             ..
         } = self.slots.remove(key);
         self.in_flight -= 1;
-        let (result, mut ended) = (Ok(count), out);
+        let result = Ok(count);
+        let mut ended = out;
         let kind = match op {
             Op::Recv {
                 mut buf,

@@ -88,7 +88,8 @@ fn random_writes_give_the_file_that_pwrite_gives(engine: Engine) {
     let dir = scratch();
     let by_ring = shared(open_direct(&dir.path().join("ring")));
     let by_calls = open_direct(&dir.path().join("calls"));
-    let (mut ring, mut numbers) = (ring(engine, 8), Numbers(2026));
+    let mut ring = ring(engine, 8);
+    let mut numbers = Numbers(2026);
     for _round in 0..40 {
         // Writes of one round may run in any order, so they do not overlap: each has its 4 blocks.
         let mut pushed = 0;
@@ -108,7 +109,8 @@ fn random_writes_give_the_file_that_pwrite_gives(engine: Engine) {
 fn registered_buffers_and_files_write_like_unregistered_ones(engine: Engine) {
     let dir = scratch();
     let open = |name: &str| shared(open_direct(&dir.path().join(name)));
-    let (mut ring, files) = (ring(engine, 8), [open("0"), open("1"), open("2")]);
+    let mut ring = ring(engine, 8);
+    let files = [open("0"), open("1"), open("2")];
     let mut registered = AlignedBuf::zeroed(4 * BLOCK as usize);
     ring.register_buffers(&mut [&mut registered]).unwrap();
     for (fill, file) in files.iter().enumerate().take(2) {
@@ -157,7 +159,8 @@ fn reads_return_what_was_written_and_end_at_the_end(engine: Engine) {
         .custom_flags(libc::O_DIRECT)
         .open(&path)
         .unwrap();
-    let (mut ring, file) = (ring(engine, 8), shared(file));
+    let mut ring = ring(engine, 8);
+    let file = shared(file);
     for (position, len, got) in [(0, 4096, 4096), (4096, 8192, 8192), (8192, 8192, 4096)] {
         ring.read(&file, position, AlignedBuf::zeroed(len), 9);
         let done = run(&mut ring, 1).remove(0);

@@ -36,10 +36,8 @@ fn listen() -> (Arc<OwnedFd>, SocketAddr) {
 }
 
 fn tcp_socket() -> Arc<OwnedFd> {
-    let (family, kind) = (
-        rustix::net::AddressFamily::INET,
-        rustix::net::SocketType::STREAM,
-    );
+    let family = rustix::net::AddressFamily::INET;
+    let kind = rustix::net::SocketType::STREAM;
     shared(rustix::net::socket(family, kind, None).unwrap())
 }
 
@@ -98,7 +96,8 @@ impl EchoServer {
 }
 
 fn echo_client(address: SocketAddr, seed: u64, rounds: usize) {
-    let (mut stream, mut numbers) = (TcpStream::connect(address).unwrap(), Numbers(seed));
+    let mut stream = TcpStream::connect(address).unwrap();
+    let mut numbers = Numbers(seed);
     for _ in 0..rounds {
         let sent: Vec<u8> = (0..1 + numbers.below(3000))
             .map(|_| numbers.below(256) as u8)
@@ -301,7 +300,8 @@ fn quiet_sends_into_a_full_socket_lose_nothing(engine: Engine) {
         {
             sent.resize(sent.len() + count, 0);
         }
-        let (mut received, mut out) = (Vec::new(), Vec::new());
+        let mut received = Vec::new();
+        let mut out = Vec::new();
         for number in 0..count {
             let mut rest = vec![number as u8; length];
             sent.extend(&rest);
@@ -339,7 +339,8 @@ fn large_send_goes_in_parts_and_loses_nothing(engine: Engine) {
         ours.read_exact(&mut got).unwrap();
         got
     });
-    let (mut buf, mut from) = (sent.clone(), 17);
+    let mut buf = sent.clone();
+    let mut from = 17;
     while from < buf.len() {
         let left = buf.len() - from;
         ring.send(&socket, buf, from, 1);
@@ -369,7 +370,8 @@ fn send_to_a_closed_connection_is_an_error_not_a_signal(engine: Engine) {
 }
 
 fn cancelled_receive_gives_its_buffer_back_and_others_go_on(engine: Engine) {
-    let ((_first_peer, first), (second_peer, second)) = (pair(), pair());
+    let (_first_peer, first) = pair();
+    let (second_peer, second) = pair();
     let mut ring = ring(engine, 8);
     let mut out = Vec::new();
     ring.recv(&first, Vec::with_capacity(100), 1);
@@ -412,7 +414,8 @@ fn cancelled_accept_ends_and_can_begin_again(engine: Engine) {
 }
 
 fn dropping_the_ring_cancels_its_receives_and_accepts(engine: Engine) {
-    let ((ours, socket), (listener, address)) = (pair(), listen());
+    let (ours, socket) = pair();
+    let (listener, address) = listen();
     let mut ring = ring(engine, 8);
     ring.recv(&socket, Vec::with_capacity(100), 1);
     ring.accept(&listener, 2);

@@ -26,9 +26,11 @@ const ROUNDS: u64 = 20_000;
 /// Wakes a loop repeatedly, waiting for its acknowledgement each time. A lost wake-up shows as a
 /// timeout.
 fn ping_pong(engine: Engine, wait: Wait, pause: impl Fn(u64)) {
-    let (asked, answered) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let asked = Arc::new(AtomicU64::new(0));
+    let answered = Arc::new(AtomicU64::new(0));
     let (send_waker, receive_waker) = mpsc::channel::<Waker>();
-    let (question, answer) = (asked.clone(), answered.clone());
+    let question = asked.clone();
+    let answer = answered.clone();
     let server = thread::spawn(move || {
         let mut ring = ring(engine, 8);
         send_waker.send(ring.waker()).unwrap();

@@ -16,7 +16,8 @@ pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Resu
         site.add(0, NodeConfig::new(scenario, id, 0), empty_disk());
     }
     let kept = rng.index(3);
-    let (emptied, behind) = ((kept + 1) % 3, (kept + 2) % 3);
+    let emptied = (kept + 1) % 3;
+    let behind = (kept + 2) % 3;
     // Also cover the case in which the lagging voter never had contact with the wiped voter.
     let comes_late = scenario.first_command != FirstCommand::Start && rng.chance(700);
     for host in (0..3).filter(|host| *host != emptied || !comes_late) {

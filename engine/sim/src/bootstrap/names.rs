@@ -17,7 +17,8 @@ const OTHER_PORTS: i32 = 10;
 /// two quorums.
 pub(super) fn run(scenario: &Scenario, rng: &mut Rng, trace: &mut Trace) -> Result<(), Violation> {
     let mut site = Site::new(scenario.clone(), rng, trace);
-    let (forgotten, copy_name) = (id_of(rng.index(3)), rng.pick(&[Some("staging"), None]));
+    let forgotten = id_of(rng.index(3));
+    let copy_name = rng.pick(&[Some("staging"), None]);
     for id in 1..=3 {
         let node_config = NodeConfig {
             name: Some(hash_of_name("production")),

@@ -61,11 +61,14 @@ fn disk_for_backup() -> SimDisk {
 
 /// Returns the contents of a backup file with up to four batches.
 fn backup(rng: &mut Rng) -> Vec<u8> {
-    let (disk, path) = (disk_for_backup(), Path::new(BACKUP));
+    let disk = disk_for_backup();
+    let path = Path::new(BACKUP);
     let state = DerivedState::new(ProducerLimits::default(), Offset(i64::MAX));
-    let (voters, mut end) = (LoggedVoters::default(), Offset(0));
+    let voters = LoggedVoters::default();
+    let mut end = Offset(0);
     let begun = Backup::begin_with(&disk, path, end, "simulated", voters, (state, None), 0, 0);
-    let (mut backup, mut batches) = (begun.expect("a new disk works"), Batches::new(rng.fork()));
+    let mut backup = begun.expect("a new disk works");
+    let mut batches = Batches::new(rng.fork());
     for _ in 0..rng.below(5) {
         let mut batch = batches.next(0, 0).batch.to_vec();
         stamp(&mut batch, end, Epoch(3));
@@ -77,7 +80,8 @@ fn backup(rng: &mut Rng) -> Vec<u8> {
 }
 
 fn restored_disk(scenario: &Scenario, backup: &[u8]) -> SimDisk {
-    let (disk, ids) = (disk_for_backup(), voter_ids(scenario));
+    let disk = disk_for_backup();
+    let ids = voter_ids(scenario);
     disk.put(Path::new(BACKUP), backup);
     let restore = Restore {
         path: Path::new(BACKUP),
@@ -103,7 +107,8 @@ fn restore(
     backup: &[u8],
     rng: &mut Rng,
 ) -> Result<OffsetAndEpoch, Violation> {
-    let (scenario, mut hosts) = (site.scenario.clone(), Vec::new());
+    let scenario = site.scenario.clone();
+    let mut hosts = Vec::new();
     let timeout = scenario.fetch_timeout_ms() * MS;
     for id in voter_ids(&scenario) {
         let disk = restored_disk(&scenario, backup);
@@ -162,7 +167,8 @@ fn check_start(
         let Some(raft) = site.raft(*host) else {
             continue;
         };
-        let (node, start) = (raft.node_id(), raft.log_start());
+        let node = raft.node_id();
+        let start = raft.log_start();
         let is_after_gap = start.offset > Offset(u32::MAX.into());
         let wall_ms = site.hosts[*host].node.clocks(site.now).wall_ms;
         let is_early = !site.has_skew

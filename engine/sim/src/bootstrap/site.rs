@@ -202,12 +202,13 @@ impl<'a> Site<'a> {
             let known = |host: &usize| site.raft(*host).and_then(Raft::high_watermark);
             Ok(hosts.iter().all(|host| known(host) > before))
         };
-        match self.run_until(progress_timeout, has_committed)? {
-            true => Ok(()),
-            false => Err(Violation::Stuck {
+        if self.run_until(progress_timeout, has_committed)? {
+            Ok(())
+        } else {
+            Err(Violation::Stuck {
                 waited_ms: progress_timeout / MS,
                 what: format!("the hosts {hosts:?} of a new quorum commit nothing"),
-            }),
+            })
         }
     }
 
@@ -236,7 +237,8 @@ impl<'a> Site<'a> {
     }
 
     fn start(&mut self, host: usize) -> Result<(), Violation> {
-        let (seed, own) = (self.rng.next_u64(), &mut self.hosts[host]);
+        let seed = self.rng.next_u64();
+        let own = &mut self.hosts[host];
         (own.is_disk_busy, own.wakes_at) = (false, 0);
         match own
             .node

@@ -27,7 +27,8 @@ impl Site<'_> {
             return Ok(());
         }
         let node = &mut self.hosts[host].node;
-        let (now, incarnation) = (node.clocks(self.now), node.incarnation);
+        let now = node.clocks(self.now);
+        let incarnation = node.incarnation;
         let mut running = node.running.take().expect("it runs");
         self.take_input(host, &mut running, now, step);
         let is_clone = running.member.replica.raft().is_clone();
@@ -58,7 +59,8 @@ impl Site<'_> {
     }
 
     fn take_input(&mut self, host: usize, running: &mut Running, now: Now, step: Step) {
-        let (own, replica) = (&mut self.hosts[host], &mut running.member.replica);
+        let own = &mut self.hosts[host];
+        let replica = &mut running.member.replica;
         match step {
             Step::Start => unreachable!("it runs"),
             // Also propose to a leader that has no high watermark yet. It must either reject the
@@ -97,7 +99,8 @@ impl Site<'_> {
         running: &mut Running,
         work: Work,
     ) -> Result<(), Violation> {
-        let (raft, background) = (running.member.replica.raft(), &mut running.background);
+        let raft = running.member.replica.raft();
+        let background = &mut running.background;
         match work {
             Work::Send(to, id, request) => self.send_request(host, raft, &to, id, request),
             Work::Respond(token, response, records) => {
@@ -178,12 +181,14 @@ impl Site<'_> {
         let Some(requester) = self.pending_senders.remove(&token.0) else {
             return Ok(());
         };
-        let (own, other) = (&self.hosts[host], &self.hosts[requester.host]);
+        let own = &self.hosts[host];
+        let other = &self.hosts[requester.host];
         let is_granted = matches!(&response, Response::Vote(vote) if vote.granted);
         if own.quorum != other.quorum && (is_granted || !records.is_empty()) {
             let text = format_args!("responds to host {}: {response:?}", requester.host + 1);
             self.trace.print_line(self.now, host, text);
-            let (node, other) = (own.node.id, other.node.id);
+            let node = own.node.id;
+            let other = other.node.id;
             return Err(Violation::QuorumsMixed { node, other });
         }
         if let Response::FetchSnapshot(answer) = &mut response {
@@ -205,7 +210,8 @@ impl Site<'_> {
         }
         let kept = raft.end_offset_for_epoch(known.epoch);
         if kept.epoch != known.epoch || kept.offset < known.offset {
-            let (node, end) = (raft.node_id(), known.offset);
+            let node = raft.node_id();
+            let end = known.offset;
             return Err(Violation::CommitsWithout { node, end });
         }
         *known = own;
@@ -261,7 +267,8 @@ impl Site<'_> {
 /// Runs a background task and passes its result to the member. Errors are ignored because they only
 /// arise from a simulated power failure.
 fn run_task(task: Task, disk: &SimDisk, node_config: &NodeConfig, running: &mut Running, now: Now) {
-    let (member, dir) = (&mut running.member, &log_dir());
+    let member = &mut running.member;
+    let dir = &log_dir();
     match task {
         Task::Read { id, plan } => member.replica.on_read(id, plan.run(disk)),
         Task::ReadSnapshot { id, read } => member.replica.on_read(id, read.run(disk)),
@@ -280,9 +287,10 @@ fn run_task(task: Task, disk: &SimDisk, node_config: &NodeConfig, running: &mut 
             election,
             are_voters_logged,
         } => {
-            let result = match are_voters_logged {
-                true => write_quorum_state_without_voters(disk, dir, &election),
-                false => write_quorum_state(disk, dir, &election, &node_config.voters),
+            let result = if are_voters_logged {
+                write_quorum_state_without_voters(disk, dir, &election)
+            } else {
+                write_quorum_state(disk, dir, &election, &node_config.voters)
             };
             _ = member.on_election_persisted(now, seq, result);
         }

@@ -85,7 +85,8 @@ impl Committed {
         batch: Entry,
         voters: impl Iterator<Item = &'a DurableLog>,
     ) -> Result<(), Violation> {
-        let (mut holders, mut count) = (0, 0);
+        let mut holders = 0;
+        let mut count = 0;
         for voter in voters {
             count += 1;
             holders += usize::from(voter.flushed().at(batch.base) == Some(batch));

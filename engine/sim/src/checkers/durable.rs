@@ -151,7 +151,8 @@ impl DurableLog {
         if is_flushed {
             return Ok(());
         }
-        let (node, durable) = (self.node, self.flushed.end());
+        let node = self.node;
+        let durable = self.flushed.end();
         Err(Violation::AcknowledgedUnflushed {
             node,
             acknowledged: end,

@@ -78,7 +78,8 @@ mod tests {
         assert_eq!(history(&[]), Ok(()), "nobody saw either");
         assert_eq!(history(&[(0, 25), (2, 20)]), Ok(()));
         let found = history(&[(2, 19)]);
-        let (known, before) = (Offset(2), Offset(0));
+        let known = Offset(2);
+        let before = Offset(0);
         assert_eq!(found, Err(Violation::NotLinearizable { known, before }));
     }
 }

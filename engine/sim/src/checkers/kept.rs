@@ -115,15 +115,17 @@ impl Kept {
     /// # Errors
     /// Fails if no policy allowed the removal or the compaction.
     pub fn on_snapshot(&self, node: NodeId, first: Offset, end: Offset) -> Result<(), Violation> {
-        let (to, allowed) = match first > self.removable || first >= end {
-            true => (first, self.removable),
+        let (to, allowed) = if first > self.removable || first >= end {
+            (first, self.removable)
+        } else {
             // To build a snapshot for a damaged replica, a leader compacts the range that the
             // replica has removed.
-            false => (end, self.compactable.max(self.removable)),
+            (end, self.compactable.max(self.removable))
         };
-        match to <= allowed {
-            true => Ok(()),
-            false => Err(Violation::RemovedKept { node, to, allowed }),
+        if to <= allowed {
+            Ok(())
+        } else {
+            Err(Violation::RemovedKept { node, to, allowed })
         }
     }
 }
@@ -135,7 +137,8 @@ mod tests {
 
     /// Builds a log with one 100-byte batch per element of `policies`, one second apart.
     fn kept(policies: &[Option<CleanupPolicy>]) -> (Kept, LogCopy) {
-        let (mut kept, mut entries) = (Kept::default(), Vec::new());
+        let mut kept = Kept::default();
+        let mut entries = Vec::new();
         for (base, policy) in (0..).zip(policies) {
             entries.push(entry(base, base + 1, 1, base.unsigned_abs()));
             kept.on_append(base.unsigned_abs(), 100, 1_000 * base, *policy);
@@ -155,10 +158,8 @@ mod tests {
 
     #[test]
     fn superseded_policy_permits_no_further_removal() {
-        let (delete, keep) = (
-            policy(Cleanup::Delete, -1, 2_000),
-            policy(Cleanup::Keep, -1, -1),
-        );
+        let delete = policy(Cleanup::Delete, -1, 2_000);
+        let keep = policy(Cleanup::Keep, -1, -1);
         let (mut kept, log) = kept(&[delete, None, None, keep, None]);
         kept.follow(&log, &log, 60_000);
         assert_eq!(kept.on_snapshot(1, Offset(2), Offset(2)), Ok(()));
@@ -174,10 +175,8 @@ mod tests {
 
     #[test]
     fn compaction_is_not_allowed_after_its_policy_is_replaced() {
-        let (compact, keep) = (
-            policy(Cleanup::Compact, -1, -1),
-            policy(Cleanup::Keep, -1, -1),
-        );
+        let compact = policy(Cleanup::Compact, -1, -1);
+        let keep = policy(Cleanup::Keep, -1, -1);
         let (kept, _) = kept(&[None, compact, None, keep, None]);
         assert_eq!(kept.on_snapshot(1, Offset(0), Offset(3)), Ok(()));
         assert!(kept.on_snapshot(1, Offset(0), Offset(4)).is_err());

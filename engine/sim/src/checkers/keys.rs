@@ -37,9 +37,10 @@ impl Keys {
             let live = states.value_before(&key, Offset(end));
             live == found || found.is_none() && live < Some(removable)
         };
-        match (from.0..=to.0).any(is_true) {
-            true => Ok(()),
-            false => Err(Violation::WrongKey { found, from, to }),
+        if (from.0..=to.0).any(is_true) {
+            Ok(())
+        } else {
+            Err(Violation::WrongKey { found, from, to })
         }
     }
 

@@ -110,7 +110,8 @@ pub(crate) mod tests {
     use super::*;
 
     pub(crate) fn entry(base: i64, end: i64, epoch: i32, content: u64) -> Entry {
-        let (base, end) = (Offset(base), Offset(end));
+        let base = Offset(base);
+        let end = Offset(end);
         Entry {
             base,
             end,

@@ -95,7 +95,8 @@ mod tests {
                 value,
                 ..NewRecord::value(0, b"")
             });
-            let (mut batch, base) = (builder.build(), i64::try_from(index).unwrap());
+            let mut batch = builder.build();
+            let base = i64::try_from(index).unwrap();
             stamp(&mut batch, Offset(base), Epoch(1));
             states.on_sent(index as u64, &batch);
             entries.push(entry(base, base + 1, 1, index as u64));

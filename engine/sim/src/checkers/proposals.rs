@@ -79,12 +79,13 @@ impl Proposals {
             return Ok(());
         }
         proposed.is_refused = result.is_err();
-        match proposed.offset == result.as_ref().ok().copied() {
-            true => Ok(()),
-            false => Err(format!(
+        if proposed.offset == result.as_ref().ok().copied() {
+            Ok(())
+        } else {
+            Err(format!(
                 "a proposal got {result:?}, but its offset is {:?}",
                 proposed.offset
-            )),
+            ))
         }
     }
 }

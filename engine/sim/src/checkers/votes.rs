@@ -63,7 +63,8 @@ impl Votes {
     pub fn on_seen(&mut self, node: NodeId, election: ElectionState) -> Result<(), Violation> {
         let before = self.durable.insert(node, election).unwrap_or_default();
         if before.epoch > election.epoch {
-            let (from, to) = (before.epoch, election.epoch);
+            let from = before.epoch;
+            let to = election.epoch;
             return Err(Violation::ElectionWentBack { node, from, to });
         }
         let itself = election.leader_id.filter(|leader| *leader == node);
@@ -104,14 +105,15 @@ impl Votes {
     /// Such a node has forgotten its votes, so it may campaign in those epochs. The other voters
     /// must reject it, so its own vote counts only if it becomes leader.
     fn vote(&mut self, voter: NodeId, epoch: Epoch, candidate: NodeId) -> Result<(), Violation> {
-        match voter == candidate
+        if voter == candidate
             && self
                 .lost_until
                 .get(&voter)
                 .is_some_and(|last| epoch <= *last)
         {
-            true => Ok(()),
-            false => self.give(voter, epoch, candidate),
+            Ok(())
+        } else {
+            self.give(voter, epoch, candidate)
         }
     }
 

@@ -138,13 +138,13 @@ impl World {
             };
             return self.rng.chance(100).then(|| request.into());
         }
-        let client =
-            (0..CLIENTS).find(
-                |&client| match is_partitioned && client == PARTITIONED_CLIENT {
-                    true => permissions.removed_at[client].is_none(),
-                    false => self.rng.chance(CHANGES_PER_MILLE[client]),
-                },
-            )?;
+        let client = (0..CLIENTS).find(|&client| {
+            if is_partitioned && client == PARTITIONED_CLIENT {
+                permissions.removed_at[client].is_none()
+            } else {
+                self.rng.chance(CHANGES_PER_MILLE[client])
+            }
+        })?;
         let line = format!("allow READ,WRITE topic {} User:ANONYMOUS", host_of(client));
         let rules = parse_rules(&line).expect("it is a rule");
         if permissions.removed_at[client].take().is_some() || permissions.grants[client] == 0 {
@@ -234,10 +234,8 @@ impl World {
         if !self.permissions.is_switched || set.voters.len() <= before.len() {
             return Ok(());
         }
-        let (committed, appended) = (
-            self.checkers.committed.log(),
-            self.checkers.logs[leader].appended(),
-        );
+        let committed = self.checkers.committed.log();
+        let appended = self.checkers.logs[leader].appended();
         let rules = committed.entries().iter().rfind(|entry| {
             self.permissions.records.contains(&entry.content)
                 && appended.at(entry.base) == Some(**entry)

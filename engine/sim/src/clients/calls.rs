@@ -63,7 +63,8 @@ impl World {
         else {
             return;
         };
-        let (spec, progress) = (program.subject.spec(node), program.subject.start(node));
+        let spec = program.subject.spec(node);
+        let progress = program.subject.start(node);
         // Applying takes no simulated time. Report a slow apply to shrink the admission window, so
         // that proposals have to wait for it.
         progress.note_apply_time(Duration::from_millis(30));
@@ -85,10 +86,8 @@ impl World {
 
     /// Issues a few application calls on a random node, and checks the results of completed calls.
     pub(crate) fn call(&mut self) -> Result<(), Violation> {
-        let (node, pause) = (
-            self.rng.index(self.scenario.nodes()),
-            self.rng.below(50 * MS),
-        );
+        let node = self.rng.index(self.scenario.nodes());
+        let pause = self.rng.below(50 * MS);
         self.queue.push(self.now + pause, Event::Call);
         if matches!(self.phase, Phase::Settling { .. }) || self.nodes[node].running.is_none() {
             return self.take_results();
@@ -96,7 +95,8 @@ impl World {
         (0..self.rng.between(1, 3)).for_each(|_| self.propose(node));
         self.maybe_raise_version(node);
         self.maybe_administer(node);
-        let (kind, program) = (self.rng.below(4), self.program());
+        let kind = self.rng.below(4);
+        let program = self.program();
         let known = program.subject.newest_applied();
         let made = match kind {
             0 => program
@@ -118,7 +118,8 @@ impl World {
     /// Occasionally requests a snapshot or the list of peers. The results are ignored, because the
     /// snapshot checks and the agent's assertions cover these calls.
     fn maybe_administer(&mut self, node: usize) {
-        let (kind, program) = (self.rng.below(400), self.program());
+        let kind = self.rng.below(400);
+        let program = self.program();
         let call = match kind {
             0 => program
                 .subject
@@ -137,7 +138,8 @@ impl World {
         let Some(running) = &self.nodes[node].running else {
             return;
         };
-        let (epoch, now_ms) = (running.member.replica.raft().epoch(), self.wall_ms());
+        let epoch = running.member.replica.raft().epoch();
+        let now_ms = self.wall_ms();
         let program = self.program.as_mut().expect("the run has a state machine");
         let mut proposal = program.subject.command(self.rng.next_u64());
         proposal.only_in_epoch = self.rng.chance(100).then_some(epoch.0.cast_unsigned());
@@ -217,7 +219,8 @@ impl World {
             let batch = &batches[&(entry.epoch, entry.base)];
             let header = BatchHeader::parse(batch).expect("it was appended");
             if !entry.is_control {
-                let (offset, epoch) = (entry.base.0.cast_unsigned(), entry.epoch.0.cast_unsigned());
+                let offset = entry.base.0.cast_unsigned();
+                let epoch = entry.epoch.0.cast_unsigned();
                 proposals
                     .on_committed(header.max_timestamp, offset, epoch)
                     .map_err(Violation::State)?;
@@ -241,10 +244,8 @@ impl World {
         if matches!(input, AgentInput::Request(_, ApiRequest::Propose(_))) {
             running.member.on_forwarded_proposal();
         }
-        let (now, replica) = (
-            self.nodes[node].clocks(self.now),
-            &mut running.member.replica,
-        );
+        let now = self.nodes[node].clocks(self.now);
+        let replica = &mut running.member.replica;
         match input {
             AgentInput::Call(call) => agent.on_call(now, replica, call),
             AgentInput::Request(sender, request) => {
@@ -337,11 +338,9 @@ impl World {
     }
 
     fn forward(&mut self, node: usize, forward: Forward) {
-        let (to, incarnation, id) = (
-            self.index_of_endpoint(&forward.leader.endpoint),
-            self.nodes[node].incarnation,
-            forward.id,
-        );
+        let to = self.index_of_endpoint(&forward.leader.endpoint);
+        let incarnation = self.nodes[node].incarnation;
+        let id = forward.id;
         let is_there = self.connect_outcome(to, &forward.leader.endpoint) == ConnectOutcome::Node
             && self.nodes[to].running.is_some()
             && self.nodes[to].refuses_until <= self.now;
@@ -386,10 +385,8 @@ impl World {
                 .push(self.now + 50 * MS, Event::Apply(node, incarnation));
             return Ok(());
         }
-        let (subject, mut reports) = (
-            &mut self.program.as_mut().expect("it has a state").subject,
-            Vec::new(),
-        );
+        let subject = &mut self.program.as_mut().expect("it has a state").subject;
+        let mut reports = Vec::new();
         for order in embedded.orders.drain(..) {
             // Restore from a fault-free copy of the disk, because a disk failure would look like a
             // bug in the state machine.

@@ -158,10 +158,8 @@ impl World {
         let found = response.value.as_ref().map(|_| response.offset);
         // The range is empty unless `response.end` was the committed end at some point during the
         // request.
-        let (from, to) = (
-            since.max(response.end),
-            response.end.min(self.checkers.committed.log().end()),
-        );
+        let from = since.max(response.end);
+        let to = response.end.min(self.checkers.committed.log().end());
         if !self
             .checkers
             .states
@@ -186,10 +184,8 @@ impl World {
         else {
             return Ok(());
         };
-        let (committed, acknowledged) = (
-            self.checkers.committed.log(),
-            &mut self.checkers.acknowledged,
-        );
+        let committed = self.checkers.committed.log();
+        let acknowledged = &mut self.checkers.acknowledged;
         let failed = response
             .error_message
             .as_deref()

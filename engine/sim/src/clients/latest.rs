@@ -34,7 +34,8 @@ impl World {
             };
             if self.rng.chance(per_mille) {
                 self.last_request_id += 1;
-                let (request_id, known) = (self.last_request_id, self.checkers.reads.known());
+                let request_id = self.last_request_id;
+                let known = self.checkers.reads.known();
                 running.pending_list_offsets.insert(request_id, known);
                 self.deliver(node, Input::Latest(request_id));
             }
@@ -71,7 +72,8 @@ impl World {
     ) -> Result<(), Violation> {
         let known = running.pending_list_offsets.remove(&request_id);
         let known = known.expect("a request has one response");
-        let (listed, id) = (&response.topics[0].partitions[0], id_of(node));
+        let listed = &response.topics[0].partitions[0];
+        let id = id_of(node);
         match listed.error_code {
             ErrorCode::NONE => {}
             ErrorCode::NOT_LEADER_OR_FOLLOWER
@@ -79,7 +81,8 @@ impl World {
             | ErrorCode::REQUEST_TIMED_OUT => return Ok(()),
             error => return Err(Violation::WronglyRefused { node: id, error }),
         }
-        let (what, end) = ("reports the latest offset {a}", listed.offset);
+        let what = "reports the latest offset {a}";
+        let end = listed.offset;
         self.trace
             .note(self.now, node, what, end.0.unsigned_abs(), 0);
         self.stats.latest_offsets += 1;

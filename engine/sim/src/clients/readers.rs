@@ -42,7 +42,8 @@ impl World {
                 ..
             } = self.readers[reader];
             if sent_at.is_some_and(|at| self.now >= at + REQUEST_TIMEOUT) {
-                let (lane, number) = (CONSUMERS, request_id);
+                let lane = CONSUMERS;
+                let number = request_id;
                 self.deliver(target, Input::HangUp { lane, number });
                 self.notify_reader(reader, request_id, FetchOutcome::NotLeader(None));
             }
@@ -61,7 +62,8 @@ impl World {
             target, position, ..
         } = self.readers[reader];
         if self.nodes[target].running.is_some() {
-            let (reader, from) = ((reader, request_id), position);
+            let reader = (reader, request_id);
+            let from = position;
             self.deliver(target, Input::Consume { reader, from });
         } else {
             self.notify_reader(reader, request_id, FetchOutcome::NotLeader(None));
@@ -151,12 +153,11 @@ impl World {
             {
                 // The batch comes from a snapshot, or is the first one after a snapshot.
                 let states = &self.checkers.states;
-                end = match entry.is_control {
-                    true => {
-                        states.check_gap(id, end, entry.base)?;
-                        entry.end
-                    }
-                    false => states.check_shown(id, end, &header, &records[range])?,
+                end = if entry.is_control {
+                    states.check_gap(id, end, entry.base)?;
+                    entry.end
+                } else {
+                    states.check_shown(id, end, &header, &records[range])?
                 };
                 self.on_commit_observed(entry.base, entry.end);
                 continue;

@@ -53,9 +53,10 @@ impl World {
         let stalls = pass.responses_until_stall == 1;
         pass.responses_until_stall = pass.responses_until_stall.saturating_sub(1);
         let longest = self.scenario.tombstones_ms.unsigned_abs() * MS;
-        Some(match stalls {
-            true => self.rng.below(longest.clamp(S, 5 * S)),
-            false => self.rng.between(MS, 20 * MS),
+        Some(if stalls {
+            self.rng.below(longest.clamp(S, 5 * S))
+        } else {
+            self.rng.between(MS, 20 * MS)
         })
     }
 

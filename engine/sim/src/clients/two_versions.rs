@@ -27,16 +27,18 @@ impl TwoVersions {
     }
 
     fn of(&self, node: usize) -> &dyn Subject {
-        match self.rollout.upgraded.contains(&node) {
-            true => &self.new,
-            false => &self.old,
+        if self.rollout.upgraded.contains(&node) {
+            &self.new
+        } else {
+            &self.old
         }
     }
 
     fn of_mut(&mut self, node: usize) -> &mut dyn Subject {
-        match self.rollout.upgraded.contains(&node) {
-            true => &mut self.new,
-            false => &mut self.old,
+        if self.rollout.upgraded.contains(&node) {
+            &mut self.new
+        } else {
+            &mut self.old
         }
     }
 }

@@ -232,7 +232,8 @@ impl Batches {
         has_header: bool,
     ) -> Produced {
         let condition = expected.map_or(Condition::<&[u8]>::Absent, Condition::Offset);
-        let (op, text) = (self.next_op(), condition.value());
+        let op = self.next_op();
+        let text = condition.value();
         self.generated_count += 1;
         let mut builder = BatchBuilder::produced().idempotent(id, epoch, 0);
         builder.push(NewRecord {

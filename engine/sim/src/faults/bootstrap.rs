@@ -52,7 +52,8 @@ impl World {
         if !is_due {
             return Ok(());
         }
-        let (node, rng) = (self.rng.index(self.scenario.voters), &mut self.rng.fork());
+        let node = self.rng.index(self.scenario.voters);
+        let rng = &mut self.rng.fork();
         let is_voting = (0..self.scenario.voters)
             .any(|node| matches!(self.role_of(node), Some(Role::Candidate | Role::Leader)));
         if is_voting && rng.chance(30) {
@@ -107,7 +108,8 @@ impl World {
     /// Wipes all initial voters but one at the end of a `quorate start` run, and checks that no
     /// wiped node becomes leader. The other nodes stay down at first and are restarted later.
     pub(crate) fn wipe_all_but_one(&mut self) -> Result<(), Violation> {
-        let (voters, nodes) = (self.scenario.voters, self.scenario.nodes());
+        let voters = self.scenario.voters;
+        let nodes = self.scenario.nodes();
         if self.scenario.first_command() != FirstCommand::Start || voters < 2 {
             return Ok(());
         }

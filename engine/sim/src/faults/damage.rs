@@ -101,11 +101,11 @@ impl World {
             let running = self.nodes[other].running.as_ref()?;
             let plan = running.member.replica.plan_repair_read(from, READ_BYTES)?;
             let records = plan.run(&self.nodes[other].disk).ok()?;
-            match self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
-                true => self
-                    .repair_from_uncommitted(other, &records)
-                    .or(Some(records)),
-                false => Some(records),
+            if self.scenario.mutant == Some(Mutant::RepairedUncommitted) {
+                self.repair_from_uncommitted(other, &records)
+                    .or(Some(records))
+            } else {
+                Some(records)
             }
         };
         let others = (0..self.scenario.nodes()).filter(|other| *other != node);

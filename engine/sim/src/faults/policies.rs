@@ -121,7 +121,8 @@ impl World {
             Cleanup::Keep | Cleanup::Compact => true_wall_ms(self.now),
         };
         let checkers = &mut self.checkers;
-        let (committed, own) = (checkers.committed.log(), checkers.logs[node].appended());
+        let committed = checkers.committed.log();
+        let own = checkers.logs[node].appended();
         let now_ms = now_ms + CLOCK_TOLERANCE_MS;
         checkers.retention_checker.follow(committed, own, now_ms);
     }

@@ -33,9 +33,10 @@ impl World {
         if !self.legitimate_nodes().iter().all(is_usual) || !self.nodes[node].is_up() {
             return false;
         }
-        let version = match self.has_dynamic_voters() {
-            true => VOTERS_IN_LOG,
-            false => FIXED_VOTERS_ONLY,
+        let version = if self.has_dynamic_voters() {
+            VOTERS_IN_LOG
+        } else {
+            FIXED_VOTERS_ONLY
         };
         self.nodes[node].older_release = Some(version);
         self.crash(node);
@@ -106,7 +107,8 @@ impl World {
         else {
             return;
         };
-        let (id, voters) = (leader.history().id, self.voters_of_leader());
+        let id = leader.history().id;
+        let voters = self.voters_of_leader();
         for node in 0..self.scenario.nodes() {
             let running = self.nodes[node].running.as_ref();
             let own = running.map_or(0, |running| running.member.replica.raft().history().id);

@@ -20,12 +20,14 @@ const PACKET_EVERY: Nanos = 10 * MS;
 impl World {
     /// Throttles either the incoming or the outgoing links of a node.
     pub(crate) fn throttle_links(&mut self, node: usize, rng: &mut Rng, until: Nanos) {
-        let (rate, is_inbound) = (rng.pick(&RATES), rng.chance(500));
+        let rate = rng.pick(&RATES);
+        let is_inbound = rng.chance(500);
         self.stats.pauses += 1;
         for other in 0..self.nodes.len() {
-            let (from, to) = match is_inbound {
-                true => (other, node),
-                false => (node, other),
+            let (from, to) = if is_inbound {
+                (other, node)
+            } else {
+                (node, other)
             };
             self.network.throttle(from, to, until, rate);
         }
@@ -36,10 +38,12 @@ impl World {
         let Some(exchange) = self.network.get_mut(token) else {
             return;
         };
-        let (from, to) = (exchange.from, exchange.to);
-        let (from_incarnation, to_incarnation) =
-            (exchange.from_incarnation, exchange.to_incarnation);
-        let (asked, connection) = (exchange.addressed, exchange.connection);
+        let from = exchange.from;
+        let to = exchange.to;
+        let from_incarnation = exchange.from_incarnation;
+        let to_incarnation = exchange.to_incarnation;
+        let asked = exchange.addressed;
+        let connection = exchange.connection;
         let rate = self.network.rate(self.now, to, from);
         let packet = rate.map_or(left, |rate| left.min(rate * PACKET_EVERY / S));
         if packet == left {

@@ -30,7 +30,8 @@ impl World {
     /// Chooses the old or the new application version for a starting node. A new quorum uses the
     /// old one.
     pub(crate) fn choose_program(&mut self, node: usize) {
-        let (now, prefers_new) = (self.now, self.rng.chance(750));
+        let now = self.now;
+        let prefers_new = self.rng.chance(750);
         let Some(rollout) = self.rollout().filter(|rollout| rollout.active > 0) else {
             return;
         };

@@ -65,10 +65,8 @@ impl World {
 
     /// Returns whether `other` has persisted the directory id and the current start id of `node`.
     fn has_stored_identity_of(&self, other: usize, node: usize) -> bool {
-        let (disk, own) = (
-            &self.nodes[other].disk,
-            self.nodes[other].node_config.replica,
-        );
+        let disk = &self.nodes[other].disk;
+        let own = self.nodes[other].node_config.replica;
         let holders = read_voter_holders(&disk.durable_only(), &log_dir(), own.directory_id);
         let process = &self.nodes[node].process;
         let held = (process.replica.directory_id, process.start);

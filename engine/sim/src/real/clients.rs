@@ -60,7 +60,8 @@ impl Clients {
         batches: &Arc<Mutex<Batches>>,
         rng: &mut Rng,
     ) -> Self {
-        let (stop, stop_reading) = (Arc::<AtomicBool>::default(), Arc::<AtomicBool>::default());
+        let stop = Arc::<AtomicBool>::default();
+        let stop_reading = Arc::<AtomicBool>::default();
         let producer = |number: usize| {
             let producer = Producer {
                 number,
@@ -139,9 +140,10 @@ struct Producer {
 
 impl Producer {
     fn run(mut self) {
-        match self.number < PLAIN_PRODUCERS {
-            true => self.produce_plainly(),
-            false => self.produce_idempotently(),
+        if self.number < PLAIN_PRODUCERS {
+            self.produce_plainly();
+        } else {
+            self.produce_idempotently();
         }
     }
 
@@ -202,7 +204,8 @@ impl Producer {
             }
             ProduceOutcome::Unknown => self.switch_server(),
             ProduceOutcome::Refused(error) => {
-                let (op, node) = (produced.op, self.servers[self.target].0);
+                let op = produced.op;
+                let node = self.servers[self.target].0;
                 self.verifier
                     .report_violation(Violation::Refused { op, node, error });
                 self.switch_server();
@@ -279,7 +282,8 @@ impl Reader {
             }
             match self.read() {
                 Some(response) => {
-                    let (node, from) = (self.server.0, self.position);
+                    let node = self.server.0;
+                    let from = self.position;
                     self.position = self.verifier.on_read(node, from, known, &response);
                 }
                 None => sleep(RETRY_BACKOFF),

@@ -298,9 +298,10 @@ impl Operator {
         for id in self.ids() {
             let dir = self.voters.log_dir(id);
             let copies = dir.with_extension("copy");
-            match self.is_copied {
-                true => roll_back_log(&dir, &copies)?,
-                false => copy_log(&dir, &copies)?,
+            if self.is_copied {
+                roll_back_log(&dir, &copies)?;
+            } else {
+                copy_log(&dir, &copies)?;
             }
         }
         self.is_copied = true;

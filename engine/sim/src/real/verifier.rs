@@ -119,12 +119,14 @@ impl Verifier {
     pub(super) fn on_sent(&self, produced: &Produced, is_idempotent: bool) {
         let now = self.now();
         self.check(|state| {
-            let (op, content) = (produced.op, produced.content);
-            match is_idempotent {
-                true => state
+            let op = produced.op;
+            let content = produced.content;
+            if is_idempotent {
+                state
                     .acknowledged
-                    .on_sent_in_order(op, content, produced.client),
-                false => state.acknowledged.on_sent(op, content),
+                    .on_sent_in_order(op, content, produced.client);
+            } else {
+                state.acknowledged.on_sent(op, content);
             }
             state.history.on_sent(now, content);
             Ok(())
@@ -303,7 +305,8 @@ impl Witness for Verifier {
             ApiRequest::BeginQuorumEpoch(request) => {
                 let partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
                 for partition in partitions {
-                    let (leader, epoch) = (partition.leader_id, partition.leader_epoch);
+                    let leader = partition.leader_id;
+                    let epoch = partition.leader_epoch;
                     self.check(|state| {
                         let is_new = state.leaders.on_leader(leader, epoch)?;
                         state.seen.leaders += u64::from(is_new);

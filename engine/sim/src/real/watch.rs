@@ -36,7 +36,8 @@ impl Watch {
             stop: Arc::default(),
         };
         for &(id, port) in servers {
-            let (claims, stop) = (Arc::clone(&watch.claims), Arc::clone(&watch.stop));
+            let claims = Arc::clone(&watch.claims);
+            let stop = Arc::clone(&watch.stop);
             let verifier = Arc::clone(verifier);
             spawn(move || {
                 while !stop.load(Ordering::Acquire) {

@@ -76,7 +76,8 @@ mod tests {
         for _ in 0..200 {
             let mut clocks = Clocks::new(&mut rng, 10_000);
             clocks.jump(7);
-            let (at, later) = (rng.below(1 << 40), rng.below(1 << 30));
+            let at = rng.below(1 << 40);
+            let later = rng.below(1 << 30);
             let read = |at| clocks.read(at).instant;
             assert!(read(at + later) >= read(at));
             let instant = Instant(read(at).0 + rng.below(1_000));

@@ -144,7 +144,8 @@ impl World {
         }
         let now = self.nodes[node].clocks(self.now).instant;
         let timeout_ms = self.scenario.fetch_timeout_ms() * 3 / 2;
-        let (leader, epoch) = (id_of(node), raft.epoch());
+        let leader = id_of(node);
+        let epoch = raft.epoch();
         self.checkers
             .leaderships
             .on_leads(now, leader, epoch, others_needed, timeout_ms)
@@ -201,7 +202,8 @@ impl World {
             Input::Left(process) => replica.on_sender_left(now, &process),
             Input::Answer(exchange) => {
                 if let Some((response, records)) = &exchange.answer {
-                    let (from, id) = (exchange.addressed, exchange.id);
+                    let from = exchange.addressed;
+                    let id = exchange.id;
                     if let Some(process) = &exchange.responder {
                         replica.on_introduced(now, from, process);
                     }

@@ -178,7 +178,8 @@ impl World {
         for (token, exchange) in self.network.take_sent_by(node) {
             self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
             if self.nodes[node].running.is_some() {
-                let (from, id) = (exchange.addressed, exchange.id);
+                let from = exchange.addressed;
+                let id = exchange.id;
                 let failure = RequestFailure::Disconnected;
                 self.deliver(node, Input::Failed { from, id, failure });
             }
@@ -187,7 +188,8 @@ impl World {
             let Some(exchange) = self.network.get_mut(token) else {
                 continue;
             };
-            let (from, to_incarnation) = (exchange.from, exchange.to_incarnation);
+            let from = exchange.from;
+            let to_incarnation = exchange.to_incarnation;
             self.notify_abandoned(node, to_incarnation, token);
             if let Delivery::Arrives(at) | Delivery::Breaks(at) =
                 self.network.transmit_back(self.now, node, from)
@@ -203,13 +205,12 @@ impl World {
     pub(crate) fn lose_disk(&mut self, node: usize) {
         let is_whole = |node: &Node| node.loss == Loss::Nothing;
         let is_needed = node < self.scenario.voters || self.has_dynamic_voters();
-        let can_lose = match is_needed {
-            true => {
-                self.scenario.lone_voter().is_none()
-                    && self.legitimate_nodes().iter().all(is_whole)
-                    && self.has_majority_without(node)
-            }
-            false => is_whole(&self.nodes[node]) && !self.has_second_history,
+        let can_lose = if is_needed {
+            self.scenario.lone_voter().is_none()
+                && self.legitimate_nodes().iter().all(is_whole)
+                && self.has_majority_without(node)
+        } else {
+            is_whole(&self.nodes[node]) && !self.has_second_history
         };
         if can_lose {
             self.take_disk(node);
@@ -262,7 +263,8 @@ impl World {
     /// directory is a distinct replica, so the disk can be formatted immediately. A reassignment
     /// then swaps it in for the old one.
     fn advance_disk_replacement(&mut self, node: usize) -> Result<(), Violation> {
-        let (loss, key) = (self.nodes[node].loss, self.nodes[node].node_config.replica);
+        let loss = self.nodes[node].loss;
+        let key = self.nodes[node].node_config.replica;
         let old = ReplicaKey {
             directory_id: self.nodes[node].lost_directory,
             ..key

@@ -125,7 +125,8 @@ impl World {
                     .on_told(id_of(node), vote.epoch, id_of(node))
             }
             Request::Fetch(fetch) => {
-                let (end, epoch) = (fetch.fetch_offset, fetch.last_fetched_epoch);
+                let end = fetch.fetch_offset;
+                let epoch = fetch.last_fetched_epoch;
                 self.checkers.logs[node].on_acknowledge(end, epoch)?;
                 // The cost of the check is proportional to the length of the log.
                 let long = end.0.unsigned_abs().max(LONG_LOG);
@@ -204,7 +205,8 @@ impl World {
         {
             self.checkers.votes.on_told(id_of(node), epoch, candidate)?;
         }
-        let (from, continues_session) = (exchange.from, exchange.continues_session);
+        let from = exchange.from;
+        let continues_session = exchange.continues_session;
         let records = match records {
             [] => Bytes::new(),
             [all] => all.clone(),
@@ -229,9 +231,10 @@ impl World {
                 };
                 self.queue.push(
                     at,
-                    match is_slow {
-                        true => Event::Packet(token, bytes),
-                        false => Event::Answer(token),
+                    if is_slow {
+                        Event::Packet(token, bytes)
+                    } else {
+                        Event::Answer(token)
                     },
                 );
             }
@@ -248,7 +251,8 @@ impl World {
         let Some(exchange) = self.network.get_mut(token) else {
             return;
         };
-        let (from, to) = (exchange.from, exchange.to);
+        let from = exchange.from;
+        let to = exchange.to;
         let Some(request) = exchange.request.take() else {
             return;
         };
@@ -307,7 +311,8 @@ impl World {
         self.network.reconnect(exchange.from, exchange.to);
         self.notify_abandoned(exchange.to, exchange.to_incarnation, token);
         if exchange.from_incarnation == self.nodes[exchange.from].incarnation {
-            let (from, id) = (exchange.addressed, exchange.id);
+            let from = exchange.addressed;
+            let id = exchange.id;
             self.deliver(exchange.from, Input::Failed { from, id, failure });
         }
     }

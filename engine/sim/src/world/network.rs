@@ -137,9 +137,10 @@ impl Network {
 
     /// Samples a one-way network latency.
     pub(crate) fn delay(&mut self) -> Nanos {
-        match self.is_calm {
-            true => self.delays.healthy().next(&mut self.rng),
-            false => self.delays.next(&mut self.rng),
+        if self.is_calm {
+            self.delays.healthy().next(&mut self.rng)
+        } else {
+            self.delays.next(&mut self.rng)
         }
     }
 
@@ -431,7 +432,8 @@ mod tests {
 
     #[test]
     fn newer_request_drops_the_older_one_or_leaves_it_to_be_answered_late() {
-        let (mut dropped, mut left) = (0, 0);
+        let mut dropped = 0;
+        let mut left = 0;
         for _ in 0..100 {
             let mut network = network();
             network.rng = Rng::new(dropped + 100 * left);

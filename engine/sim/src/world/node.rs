@@ -413,7 +413,8 @@ impl Node {
         committed: &LogCopy,
     ) -> Result<RecoveredState, StartError> {
         let opened = self.open(scenario)?;
-        let (log, election) = (self.read_log(&opened.0, known, committed)?, opened.1);
+        let log = self.read_log(&opened.0, known, committed)?;
+        let election = opened.1;
         self.run(now, scenario, seed, opened)?;
         Ok(RecoveredState { election, log })
     }

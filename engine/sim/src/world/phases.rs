@@ -385,8 +385,10 @@ fn describe(node: &Node) -> String {
         return format!("{} is down", node.id);
     };
     let raft = running.member.replica.raft();
-    let (role, epoch) = (raft.role(), raft.epoch());
-    let (end, flushed) = (raft.log_end_offset(), raft.flushed_offset());
+    let role = raft.role();
+    let epoch = raft.epoch();
+    let end = raft.log_end_offset();
+    let flushed = raft.flushed_offset();
     let known = raft.high_watermark().map_or(-1, |offset| offset.0);
     let voters = raft.voters().voters().iter();
     let voters: Vec<String> = voters.map(|voter| voter.key.id.to_string()).collect();

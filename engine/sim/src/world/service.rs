@@ -310,7 +310,8 @@ impl World {
         let offset = base.or_else(|| committed.offset_of(asked.content));
         let offset = offset.ok_or(Violation::AcknowledgedNowhere { op })?;
         let what = "learns that its batch is committed at {a}";
-        let (who, number) = (EventSource::Client(asked.client), offset.0.unsigned_abs());
+        let who = EventSource::Client(asked.client);
+        let number = offset.0.unsigned_abs();
         self.trace.note(self.now, who, what, number, op.0);
         self.checkers
             .acknowledged
@@ -343,13 +344,15 @@ impl World {
                 self.check_end(node, reading, &answer)?;
                 let is_slow = reader == SLOW_READER && self.is_waiting(reader, request_id);
                 let records = answer.records.concat().into();
-                match answer.records.is_empty() {
-                    true => self.notify_reader(reader, request_id, FetchOutcome::Nothing),
-                    false => self.deliver_records(node, (reader, request_id), from, &records)?,
+                if answer.records.is_empty() {
+                    self.notify_reader(reader, request_id, FetchOutcome::Nothing);
+                } else {
+                    self.deliver_records(node, (reader, request_id), from, &records)?;
                 }
-                return match is_slow {
-                    true => self.maybe_finish_pass(answer.high_watermark),
-                    false => Ok(()),
+                return if is_slow {
+                    self.maybe_finish_pass(answer.high_watermark)
+                } else {
+                    Ok(())
                 };
             }
             ErrorCode::OFFSET_OUT_OF_RANGE => {

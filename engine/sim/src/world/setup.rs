@@ -46,7 +46,8 @@ pub(crate) fn log_dir() -> PathBuf {
 
 /// Creates a disk with an empty log directory, as used by joining nodes and static voters.
 pub(crate) fn empty_disk() -> SimDisk {
-    let (disk, dir) = (SimDisk::new(), log_dir());
+    let disk = SimDisk::new();
+    let dir = log_dir();
     let parent = dir.parent().unwrap_or(Path::new("/"));
     let made = disk.create_dir_all(&dir);
     made.and_then(|()| disk.sync_dir(parent))
@@ -65,7 +66,8 @@ pub(crate) fn formatted_disk(scenario: &Scenario, node_config: &NodeConfig) -> S
         FirstCommand::InitialControllers => first,
     };
     let voters = logged_voters(keys);
-    let (mut content, mut next) = (Vec::new(), Offset(0));
+    let mut content = Vec::new();
+    let mut next = Offset(0);
     let named = voters_batch(next, Epoch(0), 0, true, &voters);
     for mut batch in [snapshot_header_batch(0), named, snapshot_footer_batch(0)] {
         stamp(&mut batch, next, Epoch(0));

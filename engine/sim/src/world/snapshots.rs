@@ -15,7 +15,8 @@ use quorate_storage::{Disk, Outline, SnapshotInfo, SnapshotPlan, SnapshotRead};
 /// Returns whether rerunning `plan` from the log itself, without the cached outline, yields a
 /// different file than `made`.
 fn differs_without_outline(disk: &SimDisk, plan: SnapshotPlan, made: &SnapshotInfo) -> bool {
-    let (copy, path) = (disk.duplicate(), made.path(&log_dir()));
+    let copy = disk.duplicate();
+    let path = made.path(&log_dir());
     let plan = plan.with_outline(&Outline::new(Offset(i64::MAX), 0));
     // Errors do not count, because the disk may fail and the log may be damaged.
     copy.remove(&path).is_ok()
@@ -63,9 +64,10 @@ impl World {
             && !self.is_stray(node)
         {
             let info = whole.info.clone();
-            let what = match is_made {
-                true => "has made a snapshot that ends at {a}",
-                false => "has loaded a snapshot that ends at {a}",
+            let what = if is_made {
+                "has made a snapshot that ends at {a}"
+            } else {
+                "has loaded a snapshot that ends at {a}"
             };
             let end = info.id.offset.0.unsigned_abs();
             self.trace.note(self.now, node, what, end, info.bytes);
@@ -88,7 +90,8 @@ impl World {
             }
             let states = &self.checkers.states;
             states.check_producers(id_of(node), info.id.offset, &whole.producers)?;
-            let (kept, end) = (&self.checkers.retention_checker, info.id.offset);
+            let kept = &self.checkers.retention_checker;
+            let end = info.id.offset;
             let expired = kept.on_snapshot(id_of(node), end, end);
             // A snapshot without records may also be the compacted form of control records.
             if info.has_records() || expired.is_err() {
@@ -114,7 +117,8 @@ impl World {
             return Ok(());
         };
         let found = States::state_in(&bytes);
-        let (id, tombstones_ms) = (id_of(node), self.scenario.promised_tombstones_ms());
+        let id = id_of(node);
+        let tombstones_ms = self.scenario.promised_tombstones_ms();
         let states = &self.checkers.states;
         let first = info.readable_from.unwrap_or(end);
         states.check_snapshot(id, (first, end), &found, made_ms, tombstones_ms)
@@ -148,14 +152,15 @@ impl World {
         for state in [&mut found, &mut expected] {
             state.retain(|_, (_, value)| value.is_some());
         }
-        match found == expected {
-            true => Ok(()),
-            false => Err(Violation::WrongSnapshot {
+        if found == expected {
+            Ok(())
+        } else {
+            Err(Violation::WrongSnapshot {
                 node: id_of(node),
                 end,
                 expected: None,
                 found: None,
-            }),
+            })
         }
     }
 }

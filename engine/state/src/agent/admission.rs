@@ -90,9 +90,10 @@ impl Admission {
             return open.caller.fail(error);
         }
         let oldest = cx.setup.spec.oldest_version.unwrap_or(1);
-        let check = match needs_version > versions.active.max(oldest) {
-            true => VersionCheck::Round(reads.enqueue(None)),
-            false => VersionCheck::Needless,
+        let check = if needs_version > versions.active.max(oldest) {
+            VersionCheck::Round(reads.enqueue(None))
+        } else {
+            VersionCheck::Needless
         };
         let now = cx.now.instant;
         self.waiting.push_back(Waiting {
@@ -111,7 +112,8 @@ impl Admission {
         (versions, reads): (&Versions, &Reads),
         proposals: &mut Proposals,
     ) {
-        let (now, own) = (cx.now.instant, states.own);
+        let now = cx.now.instant;
+        let own = states.own;
         let applied = states.majority_applied.unwrap_or(own.applied);
         self.window.advance(now, applied.min(own.applied));
         (self.retry_at, self.awaits_majority) = (None, false);

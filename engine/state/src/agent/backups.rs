@@ -59,7 +59,8 @@ impl Backups {
         request: &FetchStateRequest,
         has_room: bool,
     ) {
-        let (now, from) = (cx.now, request.offset);
+        let now = cx.now;
+        let from = request.offset;
         let Some(committed) = cx.committed_as_leader() else {
             return cx.out.redirect(to, FetchState, NOT_LEADER);
         };
@@ -175,9 +176,11 @@ mod tests {
 
     #[test]
     fn running_backup_keeps_its_log_range_retained_throughout() {
-        let (mut holds, at) = (RetentionHolds::default(), |ms| Instant(0).plus_ms(ms));
+        let mut holds = RetentionHolds::default();
+        let at = |ms| Instant(0).plus_ms(ms);
         for step in 0..20_u64 {
-            let (ms, next) = (step * 3_000, Offset(step.cast_signed() * 100));
+            let ms = step * 3_000;
+            let next = Offset(step.cast_signed() * 100);
             holds.add(at(ms), next);
             // A second, faster backup is further ahead.
             holds.add(at(ms + 1), Offset(next.0 + 5_000));

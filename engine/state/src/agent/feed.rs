@@ -172,7 +172,8 @@ impl Feed {
         } = listeners;
         while !batches.is_empty() {
             let header = BatchHeader::parse(&batches).expect("the log gives whole batches");
-            let (batch, end) = (batches.split_to(header.size), header.end_offset());
+            let batch = batches.split_to(header.size);
+            let end = header.end_offset();
             assert!(
                 (header.base_offset..end).contains(&self.next.offset) && end <= self.committed,
                 "the state is at {}, and got a batch that ends at {end}",

@@ -133,7 +133,8 @@ impl Hashes {
         let is_dropped = |view: &Arc<StateSave>| Arc::strong_count(view) == 1;
         while let Some(place) = self.pending_saves.iter().position(is_dropped) {
             let view = self.pending_saves.remove(place);
-            let (end, version) = (view.state.end, view.state.version);
+            let end = view.state.end;
+            let version = view.state.version;
             let hash = view.digest().map(|digest| hash_of(end, version, digest));
             if end == fed {
                 self.on_self_check_snapshot(now, hash.is_some());
@@ -225,7 +226,8 @@ impl Hashes {
     ///
     /// `voters` is the size of the voter set, and `program` is the local `StateMachine::VERSION`.
     pub(super) fn compare(&mut self, program: u16, voters: usize, states: &[NodeState]) {
-        let (majority, alarm_before) = (voters / 2 + 1, self.differs_at);
+        let majority = voters / 2 + 1;
+        let alarm_before = self.differs_at;
         for place in self
             .own_hashes
             .partition_point(|own| own.end < self.last_agreed_offset)

@@ -124,14 +124,14 @@ impl Leading {
             return;
         }
         let best = self.roster.successors(now).max().map(|(_, id)| id);
-        let successor = match cx.progress.is_in_request.load(Ordering::Acquire) && has_served {
+        let successor = if cx.progress.is_in_request.load(Ordering::Acquire) && has_served {
             // A request that blocks this state machine may block the next leader's too. Transfer
             // only while a majority is unaffected.
-            true => best
-                .filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority()),
-            false => best.or_else(|| {
+            best.filter(|_| self.roster.successors(now).count() >= cx.raft().voters().majority())
+        } else {
+            best.or_else(|| {
                 (own.lag_ms >= STALL_MS).then(|| self.roster.voter_without_apply_progress(now))?
-            }),
+            })
         };
         if let Some(successor) = successor {
             tracing::warn!(

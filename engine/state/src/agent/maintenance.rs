@@ -52,7 +52,9 @@ impl Maintenance {
     /// `needs_check` forces the snapshot request. Its record advances the log, so the new snapshot
     /// gets a different end offset than the existing one.
     pub(super) fn run(&mut self, cx: &mut Context, states: &[NodeState], needs_check: bool) {
-        let (now, spec, policy) = (cx.now, cx.setup.spec, cx.replica.cleanup_policy());
+        let now = cx.now;
+        let spec = cx.setup.spec;
+        let policy = cx.replica.cleanup_policy();
         // A majority can start with configured voters. Their directory ids enter the log once all
         // are up.
         if !cx.raft().has_voters_in_log() {
@@ -97,7 +99,8 @@ impl Maintenance {
     }
 
     fn is_check_due(&mut self, cx: &Context) -> bool {
-        let (now, replica) = (cx.now.instant, &*cx.replica);
+        let now = cx.now.instant;
+        let replica = &*cx.replica;
         if let Some(info) = replica.snapshot() {
             // Another release might apply a restore differently, so snapshot the result
             // immediately.

@@ -40,7 +40,8 @@ pub(super) struct LagMonitor {
 impl LagMonitor {
     /// Samples the apply progress, and logs a warning if the state machine is stalled.
     pub(super) fn measure(&mut self, cx: &Context, committed: Offset, is_loading: bool) {
-        let (now, applied) = (cx.now.instant, cx.progress.applied());
+        let now = cx.now.instant;
+        let applied = cx.progress.applied();
         self.is_loading = is_loading;
         self.commits.retain(|(end, _)| *end > applied);
         let noted = self.commits.back().map_or(applied, |(end, _)| *end);
@@ -74,14 +75,16 @@ impl LagMonitor {
 
     /// Returns the fault to report if the state machine is stalled or far behind.
     pub(super) fn fault(&self, cx: &Context) -> Option<Fault> {
-        match self.is_stalled {
-            true => Some(Fault::StateStalled),
-            false => (self.pace(cx).lag_ms >= STALL_MS).then_some(Fault::Behind),
+        if self.is_stalled {
+            Some(Fault::StateStalled)
+        } else {
+            (self.pace(cx).lag_ms >= STALL_MS).then_some(Fault::Behind)
         }
     }
 
     pub(super) fn pace(&self, cx: &Context) -> Pace {
-        let (now, applied) = (cx.now.instant, cx.progress.applied());
+        let now = cx.now.instant;
+        let applied = cx.progress.applied();
         let oldest = self.commits.iter().find(|(end, _)| *end > applied);
         let behind_ms = oldest.map_or(0, |(_, at)| now.ms_since(*at));
         Pace {

@@ -127,9 +127,10 @@ impl Parts {
         };
         self.feed
             .on_leader_commit(OffsetAndEpoch::new(response.committed, epoch));
-        match response.states.is_empty() {
-            true => Ok(()),
-            false => self.compare(cx, &response.states),
+        if response.states.is_empty() {
+            Ok(())
+        } else {
+            self.compare(cx, &response.states)
         }
     }
 
@@ -138,9 +139,10 @@ impl Parts {
     fn compare(&mut self, cx: &Context, states: &[NodeState]) -> Result<(), String> {
         let voters = cx.raft().voters().len();
         self.hashes.compare(cx.setup.spec.version, voters, states);
-        match cx.progress.has_caught_up() {
-            true => self.versions.check(cx, states),
-            false => Ok(()),
+        if cx.progress.has_caught_up() {
+            self.versions.check(cx, states)
+        } else {
+            Ok(())
         }
     }
 
@@ -185,9 +187,10 @@ impl Parts {
         self.status
             .update_health(cx, self.tick_at <= now, &self.lag_monitor);
         while let Some((id, read)) = cx.replica.next_lent() {
-            match self.feed.awaits(id) {
-                true => self.feed.on_read(now, read.ok()),
-                false => self.backups.on_read(cx.out, id, read),
+            if self.feed.awaits(id) {
+                self.feed.on_read(now, read.ok());
+            } else {
+                self.backups.on_read(cx.out, id, read);
             }
         }
         if let Some(log) = cx.replica.derived_state() {
@@ -278,9 +281,10 @@ impl Parts {
         let own = self.lag_monitor.pace(cx);
         let states = ApplyProgress {
             own,
-            majority_applied: match self.view.leads {
-                true => self.leading.roster.applied_by_majority(cx, own),
-                false => self.uplink.majority_applied,
+            majority_applied: if self.view.leads {
+                self.leading.roster.applied_by_majority(cx, own)
+            } else {
+                self.uplink.majority_applied
             },
             queued_end: self.feed.next.offset,
         };
@@ -395,7 +399,8 @@ impl Parts {
     }
 
     fn tick(&mut self, cx: &mut Context) -> Result<(), String> {
-        let (committed, is_loading) = (self.feed.committed, self.feed.is_loading());
+        let committed = self.feed.committed;
+        let is_loading = self.feed.is_loading();
         self.lag_monitor.measure(cx, committed, is_loading);
         if !log_names_machine(cx.replica) || self.is_leaving {
             return Ok(());
@@ -419,7 +424,8 @@ impl Parts {
     /// offset. The leader must then append a record first. An error means that this node's state
     /// has diverged.
     fn save_if_needed(&mut self, cx: &mut Context) -> Result<bool, String> {
-        let (now, fed) = (cx.now.instant, self.feed.next.offset);
+        let now = cx.now.instant;
+        let fed = self.feed.next.offset;
         if fed > self.feed.committed || self.feed.is_loading() {
             return Ok(false);
         }

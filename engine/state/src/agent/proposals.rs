@@ -165,7 +165,8 @@ impl Proposals {
             self.epoch == cx.raft().epoch(),
             "proposals of earlier epochs are resolved before appending"
         );
-        let (mut next, mut bytes) = (self.first_unsent(), 0);
+        let mut next = self.first_unsent();
+        let mut bytes = 0;
         while let Some((number, open)) = self.open.get(next).filter(|_| bytes < STEP_BYTES) {
             let header = BatchHeader::parse(&open.batch).expect("this node has built it");
             bytes += header.size;

@@ -204,9 +204,10 @@ impl RunningCalls {
     ) -> Option<Instant> {
         self.0.retain(|(deadline, is_proposal, caller)| {
             if *deadline <= now {
-                caller.fail(match is_proposal {
-                    true => Error::Unknown(format!("the proposal is committed, but {cause}")),
-                    false => of_reads.clone(),
+                caller.fail(if *is_proposal {
+                    Error::Unknown(format!("the proposal is committed, but {cause}"))
+                } else {
+                    of_reads.clone()
                 });
             }
             !caller.is_done()

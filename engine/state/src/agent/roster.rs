@@ -69,7 +69,8 @@ impl Roster {
     /// Drops the status reports of processes that no longer fetch from this leader, and updates
     /// which nodes are voters.
     pub(super) fn refresh(&mut self, cx: &Context) {
-        let (now, raft) = (cx.now.instant, cx.raft());
+        let now = cx.now.instant;
+        let raft = cx.raft();
         self.collecting_since.get_or_insert(now);
         self.nodes.retain(|&(id, start), heard| {
             let key = raft.replica_with_start(now, id, start);

@@ -44,11 +44,13 @@ impl OwnStatus {
 
     /// Publishes the status to the application and the state machine if it has changed.
     pub(super) fn publish(&mut self, cx: &mut Context, view: Leadership, fed: QueuedLogSummary) {
-        let (version, mut health) = (fed.version, self.health);
+        let version = fed.version;
+        let mut health = self.health;
         if health.is_current && !fed.has_caught_up {
             health.note_outdated_state(Fault::Behind);
         }
-        let (raft, published) = (cx.replica.raft(), &mut self.published);
+        let raft = cx.replica.raft();
+        let published = &mut self.published;
         // Without a majority, a follower keeps returning to its dead leader, which must not be
         // reported.
         let is_heard = raft.following().is_none_or(|own| own.has_fetched);

@@ -58,17 +58,21 @@ fn check_appended(is_appended: bool) -> Result<(), Failure> {
 /// Each voter must have reported its version since the application made the call. An older report
 /// could come from a process that has since been replaced.
 fn raise_version(cx: &mut Context, task: &AdminTask, roster: &mut Roster) -> Result<(), Failure> {
-    let (now, spec, wanted) = (cx.now, cx.setup.spec, task.version);
+    let now = cx.now;
+    let spec = cx.setup.spec;
+    let wanted = task.version;
     let logged = cx.replica.logged_machine();
     if logged.is_some_and(|machine| machine.lowest_version >= wanted) {
         return Ok(());
     }
     roster.refresh(cx);
-    let (waited_ms, mut silent) = (u64::from(task.waited_ms.unsigned_abs()), None);
+    let waited_ms = u64::from(task.waited_ms.unsigned_abs());
+    let mut silent = None;
     for id in cx.raft().voters().voters().iter().map(|voter| voter.key.id) {
-        let version = match id == cx.raft().node_id() {
-            true => Some(spec.version),
-            false => roster.version_of(now.instant, id, waited_ms),
+        let version = if id == cx.raft().node_id() {
+            Some(spec.version)
+        } else {
+            roster.version_of(now.instant, id, waited_ms)
         };
         match version {
             Some(version) if version < wanted => {

@@ -80,7 +80,8 @@ impl Uplink {
     /// Other nodes throttle their proposals based on that offset. A voter therefore reports
     /// promptly whenever it has advanced by half the minimum flow control window.
     fn is_progress_report_due(&mut self, cx: &Context, own: &OwnState) -> bool {
-        let (now, (reported, at)) = (cx.now.instant, self.last_progress_report);
+        let now = cx.now.instant;
+        let (reported, at) = self.last_progress_report;
         let step = (window::base_window(cx.progress.apply_ns()) as i64 / 2).max(1);
         let has_passed =
             |offset: Offset, step| offset.0 - reported.0 >= step && cx.raft().is_voter();
@@ -110,11 +111,13 @@ impl Uplink {
         reads: &mut Reads,
         own: &OwnState,
     ) {
-        let (now, epoch) = (cx.now.instant, cx.raft().epoch());
+        let now = cx.now.instant;
+        let epoch = cx.raft().epoch();
         self.paused_until.take_if(|until| *until <= now);
         while self.may_send() {
             let has_proposals = proposals.as_mut().is_some_and(|own| own.has_unsent(epoch));
-            let (last_read, has_state) = (reads.next_read_index_request(), self.state_at <= now);
+            let last_read = reads.next_read_index_request();
+            let has_state = self.state_at <= now;
             if !has_proposals
                 && last_read.is_none()
                 && !has_state
@@ -149,10 +152,8 @@ impl Uplink {
                 .batches
                 .as_ref()
                 .map_or(0, |all| all.len() / BYTES_PER_MS);
-            let (id, deadline) = (
-                cx.out.next_id(),
-                now.plus_ms(HOLD_MS + 500 + travel_ms as u64),
-            );
+            let id = cx.out.next_id();
+            let deadline = now.plus_ms(HOLD_MS + 500 + travel_ms as u64);
             self.flights.push_back(InFlightRequest {
                 id,
                 epoch,

@@ -112,7 +112,8 @@ impl Versions {
             cx.progress.has_caught_up(),
             "versions are compared only after catching up"
         );
-        let (active, spec) = (self.logged.0, &cx.setup.spec);
+        let active = self.logged.0;
+        let spec = &cx.setup.spec;
         let Some(oldest) = spec.oldest_version.filter(|oldest| *oldest > active) else {
             return Ok(());
         };

@@ -113,8 +113,11 @@ mod tests {
     /// Simulates 10 s of maximum load. Returns the number of proposals applied and the longest
     /// backlog in milliseconds.
     fn flood(commit_ms: u64, apply_ns: u64) -> (u64, u64) {
-        let (mut window, mut in_flight) = (Window::default(), VecDeque::new());
-        let (mut committed, mut work_ns, mut longest_ms) = (0, 0, 0);
+        let mut window = Window::default();
+        let mut in_flight = VecDeque::new();
+        let mut committed = 0;
+        let mut work_ns = 0;
+        let mut longest_ms = 0;
         for ms in 0..10_000 {
             let now = Instant(0).plus_ms(ms);
             while let Some(at) = in_flight.pop_front_if(|at| now.ms_since(*at) >= commit_ms) {

@@ -78,10 +78,12 @@ impl Account {
             ))
         };
         let value = |name| jaas_option(jaas, name).ok_or_else(|| fault(&format!("has no {name}")));
-        let (user, password) = (value("username")?, value("password")?);
-        match jaas.contains("LoginModule") {
-            true => Ok(Self::new(mechanism, &user, &password)),
-            false => Err(fault("names no login module")),
+        let user = value("username")?;
+        let password = value("password")?;
+        if jaas.contains("LoginModule") {
+            Ok(Self::new(mechanism, &user, &password))
+        } else {
+            Err(fault("names no login module"))
         }
     }
 }

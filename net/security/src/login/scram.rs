@@ -282,7 +282,9 @@ impl ServerExchange {
     ) -> Result<(Self, Vec<u8>), SecurityError> {
         let first = text(first)?;
         let mut parts = first.splitn(3, ',');
-        let (flag, authzid, bare) = (parts.next(), parts.next(), parts.next());
+        let flag = parts.next();
+        let authzid = parts.next();
+        let bare = parts.next();
         let (Some("n" | "y"), Some(authzid), Some(bare)) = (flag, authzid, bare) else {
             return Err(broken());
         };
@@ -411,9 +413,10 @@ impl ClientExchange {
 
     /// Verifies the server signature in the server-final message.
     pub(crate) fn check(&self, last: &[u8]) -> Result<(), SecurityError> {
-        match are_equal(&bytes_of(text(last)?, 'v')?, &self.expected) {
-            true => Ok(()),
-            false => Err(SecurityError::new("the server does not know the password")),
+        if are_equal(&bytes_of(text(last)?, 'v')?, &self.expected) {
+            Ok(())
+        } else {
+            Err(SecurityError::new("the server does not know the password"))
         }
     }
 }
@@ -421,9 +424,10 @@ impl ClientExchange {
 /// Decodes the SCRAM escapes `=2C` and `=3D` in a user name.
 fn unescaped(name: &str) -> Result<String, SecurityError> {
     let parts: Vec<String> = name.split("=3D").map(|it| it.replace("=2C", ",")).collect();
-    match parts.iter().any(|part| part.contains('=')) {
-        true => Err(broken()),
-        false => Ok(parts.join("=")),
+    if parts.iter().any(|part| part.contains('=')) {
+        Err(broken())
+    } else {
+        Ok(parts.join("="))
     }
 }
 

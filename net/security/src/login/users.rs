@@ -46,12 +46,13 @@ impl UserChange {
 /// Fails if the name is empty, or has control characters or surrounding whitespace.
 pub fn user_name(name: &str) -> Result<String, SecurityError> {
     let fits = !name.is_empty() && name.trim() == name && !name.contains(char::is_control);
-    match fits {
-        true => Ok(name.to_owned()),
-        false => Err(SecurityError::new(format!(
+    if fits {
+        Ok(name.to_owned())
+    } else {
+        Err(SecurityError::new(format!(
             "{name:?} is not a valid user name. A name must have at least one character, no line \
              break, and no leading or trailing space"
-        ))),
+        )))
     }
 }
 

@@ -81,9 +81,10 @@ impl Rule {
         };
         // The rule must survive a round trip through the file format.
         let line = parse_rules(&rule.to_string());
-        match line.is_ok_and(|rules| rules == [rule.clone()]) {
-            true => Ok(rule),
-            false => Err(fault("name")),
+        if line.is_ok_and(|rules| rules == [rule.clone()]) {
+            Ok(rule)
+        } else {
+            Err(fault("name"))
         }
     }
 
@@ -144,8 +145,10 @@ pub(super) fn password_update(one: &ScramUpsertion) -> Result<UserChange, Creden
             "the SCRAM iteration count must be {ITERATIONS} to {ITERATIONS_MAX}, not {iterations}"
         ))));
     }
-    let (salt, salted) = (one.salt.as_deref(), one.salted_password.as_deref());
-    let (salt, salted) = (salt.unwrap_or_default(), salted.unwrap_or_default());
+    let salt = one.salt.as_deref();
+    let salted = one.salted_password.as_deref();
+    let salt = salt.unwrap_or_default();
+    let salted = salted.unwrap_or_default();
     if salt.is_empty() || salted.is_empty() {
         return Err(unacceptable(SecurityError::new(
             "the salt or the hashed password is empty",

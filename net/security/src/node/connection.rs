@@ -201,7 +201,8 @@ impl ConnectionSecurity {
         if let Some(known) = &self.known
             && let Some(principal) = &known.principal
         {
-            let (guard, user) = (&known.gate.guard, (principal, known.host));
+            let guard = &known.gate.guard;
+            let user = (principal, known.host);
             (list.groups).retain(|it| guard.allows_group(user, &it.group_id, Operation::Describe));
         }
         list.into()
@@ -217,7 +218,8 @@ impl ConnectionSecurity {
         version: i16,
     ) -> Option<ApiResponse> {
         let known = self.known.as_ref()?;
-        let (guard, kind) = (&known.gate.guard, known.gate.listener().kind);
+        let guard = &known.gate.guard;
+        let kind = known.gate.listener().kind;
         if missing_permission(kind, request, guard.settings.node_id, known.rights).is_some() {
             return None;
         }
@@ -327,7 +329,8 @@ impl Session {
             ));
         }
         let is_allowed = self.is_allowed(now, request);
-        let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
+        let guard = &self.gate.guard;
+        let kind = self.gate.listener().kind;
         match request {
             ApiRequest::ApiVersions(request) => {
                 if let (Some(process), Some(principal)) = (request.process.first(), &self.principal)
@@ -377,7 +380,8 @@ impl Session {
     /// Returns whether this connection's principal may send the request. For a forwarded request,
     /// the original client must have the permission too.
     fn is_allowed(&self, now: Instant, request: &ApiRequest) -> bool {
-        let (guard, kind) = (&self.gate.guard, self.gate.listener().kind);
+        let guard = &self.gate.guard;
+        let kind = self.gate.listener().kind;
         let Some(principal) = &self.principal else {
             return matches!(request, ApiRequest::ApiVersions(_));
         };

@@ -173,11 +173,12 @@ impl Guard {
     }
 
     fn check_restore_is_final(&self) -> Result<(), SecurityError> {
-        match self.has_tentative_users.load(Ordering::Acquire) {
-            true => Err(SecurityError::new(
+        if self.has_tentative_users.load(Ordering::Acquire) {
+            Err(SecurityError::new(
                 "this node accepts no clients until all voters have restored the same backup",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -208,7 +209,8 @@ impl Guard {
     /// one of the three fails to load, its previous version stays in use.
     #[doc(hidden)]
     pub fn reload(&self) -> Vec<SecurityError> {
-        let (known, view) = (&self.known_voters(), self.view.load_full());
+        let known = &self.known_voters();
+        let view = self.view.load_full();
         let logged_access = view.tables();
         let voters = Voters {
             known,
@@ -268,7 +270,8 @@ impl Guard {
 
     /// Validates `text` as the new contents of the ACL file.
     pub(super) fn check_rules(&self, text: &str) -> Result<(), SecurityError> {
-        let (known, logged_access) = (&self.known_voters(), None);
+        let known = &self.known_voters();
+        let logged_access = None;
         (self.state()).check_rules(
             &self.settings,
             text,
@@ -318,9 +321,10 @@ impl Guard {
     /// they are stored in the log.
     #[must_use]
     pub fn checksum(&self) -> i64 {
-        match self.is_switched() {
-            true => 1,
-            false => self.state().checksum,
+        if self.is_switched() {
+            1
+        } else {
+            self.state().checksum
         }
     }
 
@@ -359,7 +363,8 @@ impl Guard {
     /// Records the checksums and listeners from a peer's DescribeCluster response.
     #[doc(hidden)]
     pub fn on_described(&self, now: Instant, peer: &Peer, response: &DescribeClusterResponse) {
-        let (address, checksum) = (peer.endpoint.to_string(), response.security_checksum);
+        let address = peer.endpoint.to_string();
+        let checksum = response.security_checksum;
         self.compare_both(
             now,
             peer.id,
@@ -370,14 +375,15 @@ impl Guard {
             self.on_checksum_reported(now, peer.id, (response.security_files, checksum));
         }
         for node in &response.brokers {
-            match node.broker_id == peer.id {
-                true => self.replace_listeners(peer.id, &node.listeners),
+            if node.broker_id == peer.id {
+                self.replace_listeners(peer.id, &node.listeners);
+            } else {
                 // All nodes introduce themselves to the leader.
-                false => self.learn(
+                self.learn(
                     node.broker_id,
                     &node.listeners,
                     response.controller_id == peer.id,
-                ),
+                );
             }
         }
     }
@@ -442,16 +448,13 @@ impl Guard {
         }
         let since = *seen.differs_since.entry(node).or_insert(now);
         if now.ms_since(since) >= DIFFERENCE_MS {
-            let text = match has_other_files {
-                true => {
-                    "its users or ACLs differ from those of this node. Compare `quorate user list \
+            let text = if has_other_files {
+                "its users or ACLs differ from those of this node. Compare `quorate user list \
                      --file` and `quorate acl list --file` on both nodes, and \
                      authorizer.class.name"
-                }
-                false => {
-                    "its super.users or allow.everyone.if.no.acl.found differs from that of this \
+            } else {
+                "its super.users or allow.everyone.if.no.acl.found differs from that of this \
                      node. Give all nodes the same values"
-                }
             };
             self.problems.report(
                 now,
@@ -506,7 +509,8 @@ impl Gate {
             None => Channel::default(),
         };
         let login = gate.mechanisms.as_ref().map(|mechanisms| {
-            let (guard, kind) = (Arc::clone(&self.guard), self.listener().kind);
+            let guard = Arc::clone(&self.guard);
+            let kind = self.listener().kind;
             let users = Box::new(move || guard.passwords(kind));
             Login::of(Arc::clone(mechanisms), users, gate.relogin_ms)
         });

@@ -61,7 +61,8 @@ impl NameRules {
     /// Returns the principal for a certificate, if a rule matches.
     pub(super) fn principal(&self, details: &Details) -> Option<Principal> {
         let user = |subject| self.map_subject(subject).map(|name| format!("User:{name}"));
-        let (name, former) = (user(&details.subject), user(&details.former_subject));
+        let name = user(&details.subject);
+        let former = user(&details.former_subject);
         let name = name.or_else(|| former.clone())?;
         let former = former.filter(|former| *former != name);
         Some(Principal { name, former })

@@ -77,9 +77,10 @@ fn is_spaced_subject(name: &str) -> bool {
 /// names, but `eve bob` is not.
 fn has_more_words(name: &str) -> bool {
     let is_capitalised = |word: &str| word.starts_with(char::is_uppercase);
-    let is_name = match name.contains('=') {
-        true => !name.ends_with([')', ']']),
-        false => name.split_whitespace().all(is_capitalised),
+    let is_name = if name.contains('=') {
+        !name.ends_with([')', ']'])
+    } else {
+        name.split_whitespace().all(is_capitalised)
     };
     name.contains(char::is_whitespace) && !is_name
 }
@@ -181,20 +182,22 @@ pub(crate) fn parse_principal(text: &str, is_denied: bool) -> Result<String, Str
             name
         }
     };
-    match name.is_empty() || text.starts_with('#') || name.contains(char::is_control) {
-        true => Err(format!("{text:?} is not User:NAME")),
-        false => Ok(format!("User:{name}")),
+    if name.is_empty() || text.starts_with('#') || name.contains(char::is_control) {
+        Err(format!("{text:?} is not User:NAME"))
+    } else {
+        Ok(format!("User:{name}"))
     }
 }
 
 /// Formats a principal so that [`parse_principal`] reads it back, adding quotes if needed.
 pub(crate) fn format_principal(principal: &str, is_denied: bool) -> String {
-    match parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
-        true => principal.to_owned(),
-        false => format!(
+    if parse_principal(principal, is_denied).is_ok_and(|read| read == principal) {
+        principal.to_owned()
+    } else {
+        format!(
             "User:\"{}\"",
             principal.strip_prefix("User:").unwrap_or(principal)
-        ),
+        )
     }
 }
 

@@ -186,9 +186,10 @@ impl Protection {
     }
 
     pub(super) fn add_to_record(self, settings: &NodeSettings, dir: &Path) -> io::Result<()> {
-        let new = match settings.allows_downgrade() {
-            true => self,
-            false => self.or(Self::recorded(settings, dir)),
+        let new = if settings.allows_downgrade() {
+            self
+        } else {
+            self.or(Self::recorded(settings, dir))
         };
         let [data, log] = record_dirs(settings, dir);
         new.write(&data)?;

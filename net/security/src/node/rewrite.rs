@@ -89,11 +89,12 @@ pub fn install_file(path: &Path, text: &str, may_replace: bool) -> Result<bool, 
     let mut is_new = !path.exists();
     rewrite(path, false, |old| {
         is_new |= old != text;
-        match may_replace || old.is_empty() || old == text {
-            true => Ok(text.to_owned()),
-            false => Err(SecurityError::new(
+        if may_replace || old.is_empty() || old == text {
+            Ok(text.to_owned())
+        } else {
+            Err(SecurityError::new(
                 "the file already exists and differs. Add --replace to overwrite it",
-            )),
+            ))
         }
     })?;
     Ok(is_new)

@@ -80,7 +80,8 @@ impl<'a> RuleRef<'a> {
         let is_known = [CLUSTER, TOPIC, GROUP].contains(&wire.resource_type)
             && [LITERAL, PREFIXED].contains(&wire.resource_pattern_type)
             && [ALLOW, DENY].contains(&wire.permission_type);
-        let (name, pattern) = (&*wire.resource_name, wire.resource_pattern_type);
+        let name = &*wire.resource_name;
+        let pattern = wire.resource_pattern_type;
         let is_named = wire.resource_type != CLUSTER || (name, pattern) == (CLUSTER_NAME, LITERAL);
         (is_known && is_named).then_some(Self {
             principal: &wire.principal,

@@ -76,7 +76,8 @@ impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let word = if self.is_deny { "deny" } else { "allow" };
         let host = self.host.map_or("*".to_owned(), |host| host.to_string());
-        let (operation, pattern) = (self.operation.name(), &self.pattern);
+        let operation = self.operation.name();
+        let pattern = &self.pattern;
         let principal = format_principal(&self.principal, self.is_deny);
         write!(f, "{word} {operation} {pattern} {host} {principal}")
     }
@@ -184,12 +185,11 @@ pub fn changed_rules(text: &str, added: &[Rule], removed: &[Rule]) -> String {
             line(text).unwrap_or_default()
         };
         let is_listed = |rule: &Rule| added.contains(rule) || removed.contains(rule);
-        match rules.iter().any(is_listed) {
-            false => lines.push(text.to_owned()),
-            true => {
-                let kept = rules.iter().filter(|rule| !is_listed(rule));
-                lines.extend(kept.map(ToString::to_string));
-            }
+        if rules.iter().any(is_listed) {
+            let kept = rules.iter().filter(|rule| !is_listed(rule));
+            lines.extend(kept.map(ToString::to_string));
+        } else {
+            lines.push(text.to_owned());
         }
     }
     lines.extend(added.iter().map(ToString::to_string));

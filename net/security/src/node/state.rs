@@ -195,7 +195,8 @@ impl State {
         };
         let login = listeners.peers.account().map(|account| &*account.user);
         // A deleted file's entries stay loaded, but must not supplement those in the log.
-        let (none, rules_now) = (Users::default(), rules_now.filter(|_| !missing_files.rules));
+        let none = Users::default();
+        let rules_now = rules_now.filter(|_| !missing_files.rules);
         let entries = (
             if missing_files.users {
                 &none
@@ -319,8 +320,10 @@ impl Listeners {
     }
 
     fn load(settings: &NodeSettings, files: &Files) -> Result<Self, SecurityError> {
-        let (mut gates, mut expiries) = (Vec::new(), Vec::new());
-        let (mut relied_on, mut signing_fault) = (Vec::new(), None);
+        let mut gates = Vec::new();
+        let mut expiries = Vec::new();
+        let mut relied_on = Vec::new();
+        let mut signing_fault = None;
         for listener in &settings.listeners {
             let (gate, facts) = load_listener(settings, listener, files)
                 .map_err(|error| error.at(format!("listener {}", listener.name)))?;
@@ -366,12 +369,13 @@ fn load_users(
     files: &Files,
     before: Option<&LoadedFile<Users>>,
 ) -> Result<LoadedFile<Users>, SecurityError> {
-    match settings.has_login() {
-        true => LoadedFile::read(&settings.users_file, files, before, Users::parse),
-        false => Ok(LoadedFile {
+    if settings.has_login() {
+        LoadedFile::read(&settings.users_file, files, before, Users::parse)
+    } else {
+        Ok(LoadedFile {
             value: Arc::default(),
             text: None,
-        }),
+        })
     }
 }
 
@@ -466,9 +470,10 @@ fn try_own_listener(
         listener.name,
         tls::explain(&error)
     ));
-    match tls::depends_on_verifier(&error) {
-        true => Ok(Some(fault)),
-        false => Err(fault),
+    if tls::depends_on_verifier(&error) {
+        Ok(Some(fault))
+    } else {
+        Err(fault)
     }
 }
 
@@ -493,7 +498,8 @@ fn load_listener(
              Remove the setting",
         ));
     }
-    let (mut tls, mut facts) = (None, CertificateFacts::default());
+    let mut tls = None;
+    let mut facts = CertificateFacts::default();
     if listener.protocol.is_encrypted() {
         let verifies_clients = get("ssl.client.auth").is_some_and(|asks| asks != "none");
         let stores = match Stores::read(&get, files) {
@@ -507,9 +513,10 @@ fn load_listener(
         facts = stores.facts(verifies_clients);
         tls = Some(tls::for_listener(stores)?);
     }
-    let mechanisms = match listener.protocol.has_login() {
-        true => Some(settings.mechanisms(&listener.name)?.into()),
-        false => None,
+    let mechanisms = if listener.protocol.has_login() {
+        Some(settings.mechanisms(&listener.name)?.into())
+    } else {
+        None
     };
     let relogin = get("connections.max.reauth.ms").unwrap_or_else(|| "0".to_owned());
     let gate = ListenerState {
@@ -600,19 +607,17 @@ fn check_voters(
             let path = path.display();
             format!("{path} is missing (`quorate security copy` copies it from another node), so ")
         });
-        let hint = match name == ANONYMOUS {
-            true => {
-                ". That opens the quorum to any client, so it is safer to authenticate the nodes \
+        let hint = if name == ANONYMOUS {
+            ". That opens the quorum to any client, so it is safer to authenticate the nodes \
                  with a certificate or a login"
-            }
-            false => "",
+        } else {
+            ""
         };
-        let fault = match voters.logged_access.is_some() {
-            true => {
-                "with users and ACLs in the log, only super.users or an ACL that names the \
+        let fault = if voters.logged_access.is_some() {
+            "with users and ACLs in the log, only super.users or an ACL that names the \
                  operation grants CLUSTER_ACTION. Neither grants it to"
-            }
-            false => "the ACLs deny CLUSTER_ACTION to",
+        } else {
+            "the ACLs deny CLUSTER_ACTION to"
         };
         Err(SecurityError::new(format!(
             "{}{fault} {name}, which is node {node}. Add: allow CLUSTER_ACTION cluster * \

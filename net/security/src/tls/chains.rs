@@ -36,9 +36,10 @@ impl ExtendedKeyUsageValidator for Purpose {
         let usages: Vec<_> = usages
             .map(|usage| Ok(usage?.to_decoded_oid()))
             .collect::<Result<_, webpki::Error>>()?;
-        match usages.is_empty() || usages.iter().any(|usage| usage == wanted || usage == ANY) {
-            true => Ok(()),
-            false => Err(WRONG_PURPOSE),
+        if usages.is_empty() || usages.iter().any(|usage| usage == wanted || usage == ANY) {
+            Ok(())
+        } else {
+            Err(WRONG_PURPOSE)
         }
     }
 }

@@ -88,7 +88,8 @@ fn host_of(uri: &str) -> Option<&str> {
 
 /// As in Go, a domain covers itself and its subdomains, or only the latter if it begins with a dot.
 fn is_in_domain(host: &str, domain: &str) -> bool {
-    let (host, domain) = (host.to_ascii_lowercase(), domain.to_ascii_lowercase());
+    let host = host.to_ascii_lowercase();
+    let domain = domain.to_ascii_lowercase();
     host.strip_suffix(&domain).is_some_and(|rest| {
         domain.is_empty() || domain.starts_with('.') || rest.is_empty() || rest.ends_with('.')
     })

@@ -59,7 +59,8 @@ fn as_for_java(der: &[u8]) -> Option<(Pkcs12PbeParams, Vec<u8>)> {
 }
 
 fn decrypt_for_java(parameters: &Pkcs12PbeParams, data: &[u8], password: &str) -> Option<Vec<u8>> {
-    let (salt, rounds) = (parameters.salt.as_bytes(), parameters.iterations);
+    let salt = parameters.salt.as_bytes();
+    let rounds = parameters.iterations;
     let derive = |kind, length| derive_key_utf8::<Sha1>(password, salt, kind, rounds, length).ok();
     let key = derive(Pkcs12KeyType::EncryptionKey, 24)?;
     let cipher =

@@ -56,7 +56,8 @@ pub(crate) fn explain(error: &Error) -> String {
                 expected,
                 presented,
             } => {
-                let (expected, presented) = (expected.to_str(), presented.join(", "));
+                let expected = expected.to_str();
+                let presented = presented.join(", ");
                 return format!("its certificate is for {presented}, not for {expected}");
             }
             Bad::NotValidForName => "its certificate is for another host",

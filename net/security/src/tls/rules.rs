@@ -62,9 +62,10 @@ impl CertificateRules {
         let der = Masked::new(der).copy;
         let parsed = ParsedCertificate::try_from(&der).map_err(unreadable)?;
         let is_for = |host| verify_server_name(&parsed, host).is_ok();
-        match self.host_names.is_empty() || self.host_names.iter().any(is_for) {
-            true => Ok(()),
-            false => Err(format!("its certificate of {name:?} names no allowed host")),
+        if self.host_names.is_empty() || self.host_names.iter().any(is_for) {
+            Ok(())
+        } else {
+            Err(format!("its certificate of {name:?} names no allowed host"))
         }
     }
 

@@ -209,7 +209,8 @@ fn list(get: &Lookup<'_>, key: &str) -> Vec<String> {
 /// are strong.
 fn read_suites(get: &Lookup<'_>) -> Result<Vec<SupportedCipherSuite>, SecurityError> {
     let name = |suite: &SupportedCipherSuite| format!("{:?}", suite.suite());
-    let (wanted, mut suites) = (list(get, CIPHER_SUITES), DEFAULT_CIPHER_SUITES.to_vec());
+    let wanted = list(get, CIPHER_SUITES);
+    let mut suites = DEFAULT_CIPHER_SUITES.to_vec();
     let older = suites.iter().filter(|suite| suite.tls13().is_none());
     let known: Vec<String> = older.map(name).collect();
     if let Some(other) = wanted.iter().find(|one| !known.contains(one)) {
@@ -305,9 +306,10 @@ fn read_trusted(
         }
     };
     let found = pem::certificates(&text).map_err(|error| error.at(&place))?;
-    match found.is_empty() {
-        true => Err(SecurityError::new("there is no certificate").at(place)),
-        false => Ok(found),
+    if found.is_empty() {
+        Err(SecurityError::new("there is no certificate").at(place))
+    } else {
+        Ok(found)
     }
 }
 
@@ -364,7 +366,8 @@ fn shell_quote(path: &str) -> String {
 
 /// Builds an error with the command that converts a DER certificate or key to PEM.
 fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
-    let (old, new) = (shell_quote(path), shell_quote(&format!("{path}.pem")));
+    let old = shell_quote(path);
+    let new = shell_quote(&format!("{path}.pem"));
     SecurityError::new(format!(
         "{path}: Quorate reads PEM stores, and this is a {what} in DER. Convert it: openssl \
          {command} -inform DER -in {old} -out {new}"
@@ -373,10 +376,8 @@ fn from_der(what: &str, command: &str, path: &str) -> SecurityError {
 
 /// Builds an error with the commands that convert a JKS or PKCS #12 store to PEM.
 fn conversion_error(kind: &str, path: &str) -> SecurityError {
-    let (pem, p12) = (
-        shell_quote(&format!("{path}.pem")),
-        shell_quote(&format!("{path}.p12")),
-    );
+    let pem = shell_quote(&format!("{path}.pem"));
+    let p12 = shell_quote(&format!("{path}.p12"));
     let path = shell_quote(path);
     let convert = match kind {
         "JKS" => format!(

@@ -78,7 +78,8 @@ fn has_common_name(certificate: &CertificateDer<'_>, host: &ServerName<'_>) -> b
     let (ServerName::DnsName(host), Ok(details)) = (host, Details::read(certificate)) else {
         return false;
     };
-    let (host, name) = (host.as_ref(), details.common_name_host.unwrap_or_default());
+    let host = host.as_ref();
+    let name = details.common_name_host.unwrap_or_default();
     match (name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, own))) => domain.contains('.') && domain.eq_ignore_ascii_case(own),
         _ => name.eq_ignore_ascii_case(host),

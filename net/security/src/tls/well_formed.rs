@@ -53,10 +53,8 @@ fn has_unknown_critical_constraint(certificate: &X509Certificate<'_>) -> bool {
     let Ok(Some(constraints)) = certificate.name_constraints() else {
         return false;
     };
-    let (permitted, excluded) = (
-        &constraints.value.permitted_subtrees,
-        &constraints.value.excluded_subtrees,
-    );
+    let permitted = &constraints.value.permitted_subtrees;
+    let excluded = &constraints.value.excluded_subtrees;
     let mut subtrees = permitted.iter().chain(excluded).flatten();
     constraints.critical
         && subtrees.any(|tree| {

@@ -60,7 +60,8 @@ impl Bench {
             host: "127.0.0.1".into(),
             port,
         };
-        let (now, to) = (Instant(ms * 1_000_000), Peer { id: 2, endpoint });
+        let now = Instant(ms * 1_000_000);
+        let to = Peer { id: 2, endpoint };
         let request = ApiRequest::empty(api);
         self.peers
             .forward(&mut self.ring, now, to, (id, now.plus_ms(1_000)), request);
@@ -85,8 +86,10 @@ impl Bench {
 
 #[test]
 fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
-    let (mut bench, mut leader) = (Bench::new(), Leader::new());
-    let (describe, change) = (ApiKey::DescribeQuorum, ApiKey::RemoveRaftVoter);
+    let mut bench = Bench::new();
+    let mut leader = Leader::new();
+    let describe = ApiKey::DescribeQuorum;
+    let change = ApiKey::RemoveRaftVoter;
     for (id, api) in [(1, describe), (2, describe), (3, change), (4, describe)] {
         bench.forward(&leader, id, api, 0);
         bench.run(&mut leader, 0, |_, leader| {
@@ -121,7 +124,8 @@ fn forwarded_requests_share_a_link_but_never_queue_behind_a_change_request() {
 
 #[test]
 fn link_to_a_leader_that_hangs_is_replaced_and_no_late_request_is_sent() {
-    let (mut bench, mut leader) = (Bench::new(), Leader::new());
+    let mut bench = Bench::new();
+    let mut leader = Leader::new();
     bench.forward(&leader, 1, ApiKey::DescribeQuorum, 0);
     bench.run(&mut leader, 0, |_, leader| leader.requests.len() == 1);
     bench.forward(&leader, 2, ApiKey::RemoveRaftVoter, 1_000);

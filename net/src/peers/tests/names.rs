@@ -71,7 +71,8 @@ fn the_address_of_a_voter_outlasts_an_hour_of_failed_lookups() {
 
 #[test]
 fn a_timely_lookup_replaces_the_known_address() {
-    let ((_old, old_address), (new, new_address)) = (listen(), listen());
+    let (_old, old_address) = listen();
+    let (new, new_address) = listen();
     let mut bench = Bench::knowing(old_address);
     bench.send(HOST, PORT, 500);
     bench.on_resolved(HOST, PORT, &[new_address]);

@@ -121,9 +121,10 @@ impl Properties {
         let version = layout.version;
         let field = self.name;
         if !self.is_in(layout) {
-            return match self.ignorable || *value == default() {
-                true => Ok(()),
-                false => Err(EncodeError::FieldNotInVersion { field, version }),
+            return if self.ignorable || *value == default() {
+                Ok(())
+            } else {
+                Err(EncodeError::FieldNotInVersion { field, version })
             };
         }
         if self.tag.is_some() {

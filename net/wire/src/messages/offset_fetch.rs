@@ -104,9 +104,10 @@ impl OffsetFetchRequest {
         });
         OffsetFetchResponse {
             topics: topics.collect(),
-            error_code: match self.groups.is_empty() {
-                true => refusal.error,
-                false => ErrorCode::NONE,
+            error_code: if self.groups.is_empty() {
+                refusal.error
+            } else {
+                ErrorCode::NONE
             },
             groups: groups.collect(),
             ..Default::default()

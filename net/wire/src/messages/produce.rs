@@ -17,7 +17,8 @@ impl ProduceRequest {
     /// fewer.
     #[doc(hidden)]
     pub fn decode_start(version: i16, r: &mut Reader<'_>, bytes: usize) -> Option<Self> {
-        let (layout, at) = (layout_of::<Self>(version), "ProduceRequest");
+        let layout = layout_of::<Self>(version);
+        let at = "ProduceRequest";
         let one = |r: &mut Reader<'_>| {
             read_length32(r, layout, at)
                 .ok()?

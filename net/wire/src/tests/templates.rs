@@ -99,8 +99,10 @@ fn decode_response(
 #[test]
 fn template_decodes_each_request_like_a_fresh_codec() {
     let empty = || (RequestHeader::default(), ApiRequest::empty(ApiKey::Vote));
-    let (mut chance, mut template, mut last, mut hits) =
-        (Chance(1), Template::default(), empty(), [0; 2]);
+    let mut chance = Chance(1);
+    let mut template = Template::default();
+    let mut last = empty();
+    let mut hits = [0; 2];
     for round in 0..2_000 {
         let (version, mut request): (_, ApiRequest) = match round % 4 {
             0 => (
@@ -119,7 +121,8 @@ fn template_decodes_each_request_like_a_fresh_codec() {
                     .resize_with(1, Default::default);
                 produce.topic_data[0].partition_data[0].records = Some(chance.records());
             }
-            let (mut out, api) = (Writer::new(), request.api());
+            let mut out = Writer::new();
+            let api = request.api();
             let header = RequestHeader {
                 api_key: api.code(),
                 api_version: version,
@@ -128,7 +131,8 @@ fn template_decodes_each_request_like_a_fresh_codec() {
             };
             header.encode(api, &mut out).unwrap();
             request.encode(version, &mut out).unwrap();
-            let (frame, mut fresh) = (chance.damage(out), empty());
+            let frame = chance.damage(out);
+            let mut fresh = empty();
             let read = template.read_request(&frame, &mut last.0, &mut last.1);
             hits[api.code() as usize] += usize::from(read.is_some());
             let read = read.or_else(|| decode_request(&frame, &mut last, &mut template));
@@ -141,13 +145,17 @@ fn template_decodes_each_request_like_a_fresh_codec() {
 
 #[test]
 fn template_decodes_each_response_like_a_fresh_codec() {
-    let (mut chance, mut last, mut hits) = (Chance(2), ApiResponse::empty(ApiKey::Vote), 0);
+    let mut chance = Chance(2);
+    let mut last = ApiResponse::empty(ApiKey::Vote);
+    let mut hits = 0;
     for round in 0..2_000 {
-        let (version, mut template) = (4 + round % 15, Template::default());
+        let version = 4 + round % 15;
+        let mut template = Template::default();
         let mut response = chance.response(version);
         for correlation_id in 0..100 {
             response.responses[0].partitions[0].records = vec![chance.records(); chance.next() % 2];
-            let (mut out, mut fresh) = (Writer::new(), ApiResponse::empty(ApiKey::Vote));
+            let mut out = Writer::new();
+            let mut fresh = ApiResponse::empty(ApiKey::Vote);
             ResponseHeader { correlation_id }.encode(ApiKey::Fetch, version, &mut out);
             response.encode(version, &mut out).unwrap();
             let frame = chance.damage(out);
@@ -163,7 +171,9 @@ fn template_decodes_each_response_like_a_fresh_codec() {
 
 #[test]
 fn codec_reads_what_a_template_writes() {
-    let (mut chance, mut template, mut hits) = (Chance(3), Template::default(), [0; 2]);
+    let mut chance = Chance(3);
+    let mut template = Template::default();
+    let mut hits = [0; 2];
     let written = |template: &Template, records: &[Bytes]| {
         let mut out = Writer::new();
         template.write(records, &mut out);
@@ -185,7 +195,8 @@ fn codec_reads_what_a_template_writes() {
             );
             hits[0] += 1;
         }
-        let (mut response, records) = (chance.response(18), [chance.records(), chance.records()]);
+        let mut response = chance.response(18);
+        let records = [chance.records(), chance.records()];
         template.keep_body(|out| response.encode(18, out)).unwrap();
         if let Some(template) = template.set_response([a, b], us) {
             let one = &mut response.responses[0].partitions[0];

@@ -231,7 +231,8 @@ impl Inode {
         let ChangeKind::Write { at, data } = kind else {
             return;
         };
-        let (start, end) = (*at as u64, (at + data.len()) as u64);
+        let start = *at as u64;
+        let end = (at + data.len()) as u64;
         let block = BLOCK_BYTES as u64;
         let is_whole = |number: &u64| number * block >= start && (number + 1) * block <= end;
         self.unreadable.retain(|number| !is_whole(number));
@@ -309,7 +310,8 @@ impl Change {
         let ChangeKind::Write { at, data } = &self.kind else {
             return vec![self];
         };
-        let (start, end) = (*at, at + data.len());
+        let start = *at;
+        let end = at + data.len();
         let (from, to) = match newer {
             ChangeKind::Write { at, data } => (*at, at + data.len()),
             ChangeKind::SetLen(len) => (*len, usize::MAX),

@@ -45,7 +45,8 @@ fn crash_keeps_flushed_data_and_leaves_other_sectors_old_or_new() {
 
 #[test]
 fn unflushed_directory_entry_can_be_lost_in_a_crash() {
-    let (mut kept, mut lost) = (0, 0);
+    let mut kept = 0;
+    let mut lost = 0;
     for seed in 0..50 {
         let (disk, _) = disk_with_file();
         disk.rename(&dir().join("f"), &dir().join("g")).unwrap();

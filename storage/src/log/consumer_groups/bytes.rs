@@ -66,9 +66,10 @@ impl GroupBytes {
 
     /// Returns the bytes of memory not shared with the clone `earlier`.
     pub(crate) fn unshared_memory(&self, earlier: &Self) -> usize {
-        match Arc::ptr_eq(&self.samples, &earlier.samples) {
-            true => 0,
-            false => self.samples.capacity() * size_of::<(Offset, u64)>(),
+        if Arc::ptr_eq(&self.samples, &earlier.samples) {
+            0
+        } else {
+            self.samples.capacity() * size_of::<(Offset, u64)>()
         }
     }
 
@@ -86,7 +87,8 @@ impl GroupBytes {
         let total = rest.try_get_u64().ok().filter(|total| *total < 1 << 63)?;
         let count = usize::from(rest.try_get_u16().ok()?);
         let mark = |_| {
-            let (offset, before) = (rest.try_get_i64().ok()?, rest.try_get_u64().ok()?);
+            let offset = rest.try_get_i64().ok()?;
+            let before = rest.try_get_u64().ok()?;
             (before <= total && count <= SAMPLES_MAX).then_some((Offset(offset), before))
         };
         let samples = Arc::new((0..count).map(mark).collect::<Option<_>>()?);
@@ -105,10 +107,8 @@ mod tests {
         (0..RECORDS).for_each(|offset| bytes.add(Offset(offset), 100));
         assert_eq!(bytes.from(Offset(0)), 100_000_000);
         for left in [10, 5_000, 40_000, 300_000, 999_000] {
-            let (found, right) = (
-                bytes.from(Offset(RECORDS - left)),
-                left.unsigned_abs() * 100,
-            );
+            let found = bytes.from(Offset(RECORDS - left));
+            let right = left.unsigned_abs() * 100;
             assert!(
                 found <= right && right - found <= STEP_BYTES + right / 50,
                 "{found} {right}"

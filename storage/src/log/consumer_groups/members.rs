@@ -55,9 +55,10 @@ impl GroupMembers {
     pub fn set(&mut self, group: String, members: &[u8]) {
         self.bytes = self.bytes_with(&group, members);
         let groups = Arc::make_mut(&mut self.groups);
-        match members.is_empty() {
-            true => groups.remove(&group),
-            false => groups.insert(group, Bytes::copy_from_slice(members)),
+        if members.is_empty() {
+            groups.remove(&group);
+        } else {
+            groups.insert(group, Bytes::copy_from_slice(members));
         };
     }
 

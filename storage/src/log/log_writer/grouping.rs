@@ -142,9 +142,10 @@ impl PartialBlockLocation {
             buf.copy_within(self.block..self.block + BLOCK_BYTES, 0);
             buf[self.block..self.block + bytes].fill(0);
         }
-        match self.block <= BLOCK_BYTES {
-            true => self.zero_filled_end,
-            false => BLOCK_BYTES,
+        if self.block <= BLOCK_BYTES {
+            self.zero_filled_end
+        } else {
+            BLOCK_BYTES
         }
     }
 }

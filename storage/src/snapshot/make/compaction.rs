@@ -120,9 +120,10 @@ impl SnapshotPlan {
                 let Some(key) = record.key else {
                     return true;
                 };
-                let is_newest = match is_new {
-                    true => new.latest.has(record.offset),
-                    false => new.keys.get(key).is_none(),
+                let is_newest = if is_new {
+                    new.latest.has(record.offset)
+                } else {
+                    new.keys.get(key).is_none()
                 };
                 let stays = is_newest && (record.has_value || record.offset >= tombstones_end);
                 if stays && !record.has_value && record.offset < last_record {
@@ -136,11 +137,13 @@ impl SnapshotPlan {
                 stays
             };
             // Most batches stay or go as a whole.
-            let (base, end) = (header.base_offset, header.end_offset());
+            let base = header.base_offset;
+            let end = header.end_offset();
             let may_have_first = new.first_tombstone < end && base < first_tombstone.get();
-            let count = match is_new && base >= tombstones_end && !may_have_first {
-                true => Some(new.latest.count(base, end)),
-                false => None,
+            let count = if is_new && base >= tombstones_end && !may_have_first {
+                Some(new.latest.count(base, end))
+            } else {
+                None
             };
             let kept = match count {
                 Some(0) => None,
@@ -203,7 +206,8 @@ impl SnapshotPlan {
             return Ok(None);
         };
         let path = path_of(self.index.dir(), previous.id);
-        let (mut retainer, mut last) = (Retainer::default(), None);
+        let mut retainer = Retainer::default();
+        let mut last = None;
         read_batches(disk, &path, previous, pace, |header, batch| {
             retainer.look_at(header, batch, |record| last = Some(record.offset))?;
             Ok(true)

@@ -31,7 +31,8 @@ pub(super) fn read_latest<D: Disk>(
         return read_batches(disk, path, snapshot, pace, see);
     }
     let replaced = find_superseded(disk, path, snapshot, keys_max, pace)?;
-    let (mut retainer, mut number) = (Retainer::default(), -1);
+    let mut retainer = Retainer::default();
+    let mut number = -1;
     read_batches(disk, path, snapshot, pace, |header, batch| {
         let stays = retainer.retain(header, batch, |_| {
             number += 1;
@@ -57,7 +58,8 @@ fn find_superseded<D: Disk>(
     pace: Pace<'_>,
 ) -> Result<Latest, SnapshotError> {
     let fitting = usize::try_from(snapshot.bytes / RECORD_BYTES_MIN).unwrap_or(usize::MAX);
-    let (mut replaced, mut retainer) = (Latest::new(Offset(0)), Retainer::default());
+    let mut replaced = Latest::new(Offset(0));
+    let mut retainer = Retainer::default();
     let mut first = Some(Offset(0));
     // Each round takes as many keys as fit, and compares the records before them too.
     while let Some(from) = first.take() {
@@ -119,7 +121,9 @@ mod tests {
 
     /// Writes a snapshot, and returns the offsets in each batch that `read_latest` passes on.
     fn latest_offsets(stored: &[Vec<u8>], keys_max: usize) -> Vec<Vec<i64>> {
-        let (disk, dir, path) = (SimDisk::new(), Path::new("/log"), Path::new("/log/copy"));
+        let disk = SimDisk::new();
+        let dir = Path::new("/log");
+        let path = Path::new("/log/copy");
         disk.create_dir_all(dir).unwrap();
         let id = OffsetAndEpoch::new(Offset(1 << 50), Epoch(1));
         let readable_from = Offset(0);

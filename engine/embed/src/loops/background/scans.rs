@@ -40,7 +40,8 @@ impl Scans {
     pub(super) fn start(threads: Threads) -> io::Result<Self> {
         let (queue, scans) = sync_channel::<Scan>(QUEUED_JOBS_MAX);
         let progress = Arc::new(IdleReads::default());
-        let (idle, others) = (Arc::clone(&progress), threads.clone());
+        let idle = Arc::clone(&progress);
+        let others = threads.clone();
         let run = move || {
             run_only_when_idle();
             let mut state = ReadState::default();

@@ -156,7 +156,8 @@ impl Threads {
         step: impl FnOnce() -> Done + Send + 'static,
         failed: impl FnOnce(io::Error) -> Done + Send + 'static,
     ) {
-        let (counted, threads) = (self.count(Thread::Names), self.clone());
+        let counted = self.count(Thread::Names);
+        let threads = self.clone();
         let start = move |_: &mut Worker| {
             let back = Arc::clone(&results);
             let run = move || counted.finish(&back, step());
@@ -182,11 +183,13 @@ impl Threads {
 }
 
 fn work(orders: &Receiver<QueuedJob>) {
-    let (mut worker, mut slow) = (Worker::default(), VecDeque::new());
+    let mut worker = Worker::default();
+    let mut slow = VecDeque::new();
     loop {
-        let next = match slow.is_empty() {
-            true => orders.recv().map_err(RecvTimeoutError::from),
-            false => orders.recv_timeout(PREALLOCATION_PAUSE),
+        let next = if slow.is_empty() {
+            orders.recv().map_err(RecvTimeoutError::from)
+        } else {
+            orders.recv_timeout(PREALLOCATION_PAUSE)
         };
         let step = match next {
             Ok((Thread::Spare, step)) => {

@@ -78,7 +78,8 @@ mod tests {
 
     #[test]
     fn background_work_is_charged_only_the_extra_latency_of_a_write_group() {
-        let (budget, mut delays) = (DiskBudget::default(), Delays::default());
+        let budget = DiskBudget::default();
+        let mut delays = Delays::default();
         let mut zeros_delay_ms = |bytes, ms, meanwhile: &dyn Fn()| {
             delays.on_start(&budget);
             meanwhile();

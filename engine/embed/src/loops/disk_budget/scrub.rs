@@ -50,7 +50,8 @@ mod tests {
 
     #[test]
     fn scrub_pauses_only_while_the_log_grows() {
-        let (budget, mut rest) = (DiskBudget::default(), ScrubThrottle::default());
+        let budget = DiskBudget::default();
+        let mut rest = ScrubThrottle::default();
         let read_beside = |appended| {
             budget.log_bytes.fetch_add(appended, Relaxed);
             std::thread::sleep(Duration::from_millis(5));

@@ -93,8 +93,10 @@ mod tests {
     #[test]
     fn work_pauses_only_while_it_keeps_up_with_the_log() {
         let budget = Arc::new(DiskBudget::default());
-        let (snapshot, download) = (Share::new(&budget, 2), Share::new(&budget, 0));
-        let (now, deadline) = (Instant(0), Instant(1));
+        let snapshot = Share::new(&budget, 2);
+        let download = Share::new(&budget, 0);
+        let now = Instant(0);
+        let deadline = Instant(1);
         let pauses = || [&snapshot, &download].map(|one| one.pause_at(now, deadline).is_some());
         assert_eq!(pauses(), [false, false]);
         budget.charge(now, 1_000_000);

@@ -45,7 +45,8 @@ pub(crate) fn measure_saving_ns(dir: &Path) -> io::Result<u64> {
     let path = dir.join(PROBE_NAME);
     let file = FileDisk.open(&path, OpenMode::CreateDirect)?;
     FileDisk.remove(&path)?;
-    let (clock, block) = (Clock::new(), AlignedBuf::zeroed(BLOCK_BYTES));
+    let clock = Clock::new();
+    let block = AlignedBuf::zeroed(BLOCK_BYTES);
     // ext4 fills a short unwritten extent with zeros by itself.
     file.allocate(1 << 20)?;
     let [mut first_ns, mut again_ns] = [u64::MAX; 2];

@@ -88,7 +88,8 @@ impl Alarm {
 
     fn send(&mut self, task: Task) -> bool {
         if self.thread.is_none() {
-            let ((tasks, to_do), (removed, removals)) = (channel(), channel());
+            let (tasks, to_do) = channel();
+            let (removed, removals) = channel();
             let dir = self.dir.clone();
             let started = thread_group::spawn("alarm", move || keep_files(&dir, &to_do, &removed));
             self.thread = started.is_ok().then_some((tasks, removals));
@@ -98,8 +99,10 @@ impl Alarm {
 }
 
 fn keep_files(dir: &Path, tasks: &Receiver<Task>, removed: &Sender<()>) {
-    let (path, disputed) = (dir.join(ALARM_FILE), dir.join(DIVERGENT_SNAPSHOT_FILE));
-    let (mut unwritten, mut is_written) = (None, false);
+    let path = dir.join(ALARM_FILE);
+    let disputed = dir.join(DIVERGENT_SNAPSHOT_FILE);
+    let mut unwritten = None;
+    let mut is_written = false;
     loop {
         match tasks.recv_timeout(WATCH_INTERVAL) {
             Ok(Task::Raise(offset)) => unwritten = Some(offset),

@@ -20,16 +20,18 @@ impl RaftLoop {
         mut now: Now,
         mut worked: Instant,
     ) -> Result<Now, LoopError> {
-        let (mut of_member, wakes) = (self.member.plan_turn(), self.ring.counters().wakes);
+        let mut of_member = self.member.plan_turn();
+        let wakes = self.ring.counters().wakes;
         if let Some(state) = &self.state {
             of_member = Instant::earliest([of_member, state.deadline(&self.member.replica)]);
         }
         loop {
             self.submit(now, worked);
             let deadline = self.next_deadline(of_member);
-            let wait = match self.member.stage() == Stage::Done || self.has_more_work() {
-                true => Wait::No,
-                false => self.wait.until(deadline.map(|at| at.since(worked))),
+            let wait = if self.member.stage() == Stage::Done || self.has_more_work() {
+                Wait::No
+            } else {
+                self.wait.until(deadline.map(|at| at.since(worked)))
             };
             self.ring
                 .turn(wait, &mut self.completions)

@@ -64,9 +64,10 @@ fn failed_write(what: &dyn fmt::Display, cause: &io::Error) -> String {
 
 /// Describes the rejecting nodes for an error message. Negative ids denote bootstrap servers.
 fn describe_nodes(voters: &BTreeSet<NodeId>) -> String {
-    match voters.iter().any(|id| *id < 0) {
-        true => "its bootstrap servers".to_owned(),
-        false => format!("voters {voters:?}"),
+    if voters.iter().any(|id| *id < 0) {
+        "its bootstrap servers".to_owned()
+    } else {
+        format!("voters {voters:?}")
     }
 }
 

@@ -77,7 +77,8 @@ impl RaftLoop {
             return;
         }
         reports.looked_at = Some(now);
-        let (raft, problems) = (self.member.replica.raft(), &self.processes.problems);
+        let raft = self.member.replica.raft();
+        let problems = &self.processes.problems;
         if reports.is_restoring && self.member.stage() == Stage::Running {
             let voters = voters_of_established_quorum(raft);
             if !voters.is_empty() {
@@ -192,7 +193,8 @@ fn difference(raft: &Raft, listed: &VoterSet) -> Option<String> {
               empty its directory, and set quorum.name"
         }
     };
-    let (listed, logged) = (list(listed.voters()), list(raft.voters().voters()));
+    let listed = list(listed.voters());
+    let logged = list(raft.voters().voters());
     (!listed.is_empty() && !listed.eq_ignore_ascii_case(&logged)).then(|| {
         format!(
             "this node lists the voters {listed}, but the log names {logged}. The list in the log \

@@ -52,7 +52,8 @@ impl RaftLoop {
     /// Adds the latency report to a DescribeQuorum response if this node leads.
     #[cold]
     pub(super) fn explain_latency(&self, response: &mut DescribeQuorumResponse) {
-        let (now, raft) = (self.clock.instant(), self.member.replica.raft());
+        let now = self.clock.instant();
+        let raft = self.member.replica.raft();
         let round_trip_us = |id| self.raft_service.round_trip_us(now, id);
         if let Some(report) = self.observer.latency_report(now, raft, round_trip_us) {
             let partitions = response

@@ -149,10 +149,8 @@ impl RaftLoop {
             if matches!(request, ApiRequest::Propose(_)) {
                 self.member.on_forwarded_proposal();
             }
-            let (replica, has_room) = (
-                &mut self.member.replica,
-                self.response_budget.room().plenty > 0,
-            );
+            let replica = &mut self.member.replica;
+            let has_room = self.response_budget.room().plenty > 0;
             return state
                 .agent
                 .on_request(now, replica, (lane, origin), request.take(), has_room);

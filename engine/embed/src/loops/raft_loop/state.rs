@@ -48,9 +48,10 @@ impl State {
     /// timed out.
     fn is_drained(&mut self, now: Instant, has_leader: bool) -> bool {
         let since = self.draining.map_or(now, |(since, _)| since);
-        let limit_ms = match has_leader {
-            true => DRAIN_MS,
-            false => DRAIN_WITHOUT_LEADER_MS,
+        let limit_ms = if has_leader {
+            DRAIN_MS
+        } else {
+            DRAIN_WITHOUT_LEADER_MS
         };
         self.agent.stop_by(since.plus_ms(DRAIN_MS));
         let has_calls = self.agent.has_open_calls() || !self.end.link.calls.is_empty();
@@ -76,10 +77,8 @@ impl RaftLoop {
             // Another thread has panicked. It may be the one that would close the log.
             self.member.fail(now);
         }
-        let (is_leaving, replica) = (
-            self.member.stage() != Stage::Running,
-            &mut self.member.replica,
-        );
+        let is_leaving = self.member.stage() != Stage::Running;
+        let replica = &mut self.member.replica;
         while let Some(report) = end.link.apply_results.pop() {
             agent.on_report(now, replica, report);
         }

@@ -177,7 +177,8 @@ impl RaftLoop {
                 _ => None,
             }
         }
-        let (first, response) = (fetch(&answers[0])?, answers[0].response()?);
+        let first = fetch(&answers[0])?;
+        let response = answers[0].response()?;
         let is_small = response.record_bytes() < LARGE_FRAME_BYTES;
         let is_equal = |other: &&Answer| is_small && fetch(other) == Some(first);
         let count = 1 + answers[1..].iter().take_while(is_equal).count();

@@ -85,9 +85,10 @@ impl Node {
         let has_index = logged.map_or(self.purpose != Purpose::Production, |settings| {
             settings.conditions == Conditions::On
         });
-        match has_index && self.state.is_none() {
-            true => logged.unwrap_or_default().keys_max.unsigned_abs(),
-            false => 0,
+        if has_index && self.state.is_none() {
+            logged.unwrap_or_default().keys_max.unsigned_abs()
+        } else {
+            0
         }
     }
 

@@ -151,7 +151,8 @@ impl<R: Read + Seek> Database<R> {
 
     /// Reads the keys, and the amount by which a final empty value raises their revision.
     fn keys(&mut self, compacted: i64, history_from: i64) -> io::Result<(Keys, i64)> {
-        let (mut last_revision, mut bumped_by) = (0, 0);
+        let mut last_revision = 0;
+        let mut bumped_by = 0;
         let mut keys = Keys::at(compacted.max(1), -1, history_from);
         // `Keys` never frees a superseded version from before its history, so pass it only the last
         // such version of each key.
@@ -189,7 +190,8 @@ impl<R: Read + Seek> Database<R> {
     }
 
     pub fn auth(&mut self) -> io::Result<Auth> {
-        let (mut is_enabled, mut revision) = (false, 1);
+        let mut is_enabled = false;
+        let mut revision = 1;
         self.each(buckets::AUTH, |key, value| {
             match (key, value) {
                 (buckets::AUTH_ENABLED, [0 | 1]) => is_enabled = value == [1],
@@ -204,7 +206,8 @@ impl<R: Read + Seek> Database<R> {
                 .then_some(())
                 .ok_or_else(|| "a user or role is stored under another name".to_owned())
         };
-        let (mut users, mut roles) = (Vec::new(), Vec::new());
+        let mut users = Vec::new();
+        let mut roles = Vec::new();
         self.each(buckets::USERS, |key, value| {
             let user = User {
                 since: revision,

@@ -49,7 +49,8 @@ struct Walk<'a, 'b> {
 }
 
 fn find_meta(file: &mut (impl Read + Seek), length: u64) -> io::Result<Meta> {
-    let (mut has_magic, mut found) = (false, None::<Meta>);
+    let mut has_magic = false;
+    let mut found = None::<Meta>;
     for at in std::iter::once(0).chain(PAGE_SIZES) {
         let is_other_size = found.is_some_and(|first| first.page_bytes != at);
         if is_other_size || at + META_BYTES as u64 > length {
@@ -66,14 +67,11 @@ fn find_meta(file: &mut (impl Read + Seek), length: u64) -> io::Result<Meta> {
         found = meta.or(found);
     }
     found.ok_or_else(|| {
-        io::Error::other(match has_magic {
-            true => {
-                "it is damaged in pages 0 and 1, which hold the file's metadata. Use another backup"
-            }
-            false => {
-                "page 0 does not begin a file written by `etcdctl snapshot save` or `quorate-etcd \
+        io::Error::other(if has_magic {
+            "it is damaged in pages 0 and 1, which hold the file's metadata. Use another backup"
+        } else {
+            "page 0 does not begin a file written by `etcdctl snapshot save` or `quorate-etcd \
                  import`. See docs/etcd-backup.md"
-            }
         })
     })
 }
@@ -116,7 +114,8 @@ impl<R: Read + Seek> Reader<R> {
                 return Err("an element of the root tree is not a bucket".to_owned());
             }
             if let Some(name) = names.iter().find(|name| name.as_bytes() == element.key) {
-                let (value, at) = (element.value.to_vec(), element.value_at);
+                let value = element.value.to_vec();
+                let at = element.value_at;
                 all.push((*name, Bucket { value, at }));
             }
             Ok(())
@@ -133,9 +132,12 @@ impl<R: Read + Seek> Reader<R> {
 
     /// Calls `visit` for each element of `bucket`, in key order.
     pub fn each(&mut self, bucket: &Bucket, visit: &mut LeafVisitor<'_>) -> io::Result<()> {
-        let mut visit = |element: Element<'_>| match element.is_bucket {
-            true => Err("a bucket holds another bucket".to_owned()),
-            false => visit(element),
+        let mut visit = |element: Element<'_>| {
+            if element.is_bucket {
+                Err("a bucket holds another bucket".to_owned())
+            } else {
+                visit(element)
+            }
         };
         let walk = &mut Walk::new(&mut visit);
         match read_integer::<8>(&bucket.value, 0) {
@@ -168,7 +170,8 @@ impl<R: Read + Seek> Reader<R> {
         } else if depth > DEPTH_MAX {
             return Err(self.corruption_error(from, "the tree is too deep"));
         }
-        let (at, mut bytes) = (page * page_bytes, vec![0; page_bytes as usize]);
+        let at = page * page_bytes;
+        let mut bytes = vec![0; page_bytes as usize];
         self.file.seek(SeekFrom::Start(at))?;
         self.file.read_exact(&mut bytes)?;
         let count = 1 + read_integer::<4>(&bytes, 12);
@@ -180,7 +183,8 @@ impl<R: Read + Seek> Reader<R> {
             );
         }
         for page in page..page + count {
-            let (word, bit) = (&mut self.visited[(page / 64) as usize], 1 << (page % 64));
+            let word = &mut self.visited[(page / 64) as usize];
+            let bit = 1 << (page % 64);
             if std::mem::replace(word, *word | bit) & bit != 0 {
                 return Err(self.corruption_error(from, format_args!("page {page} is used twice")));
             }
@@ -197,10 +201,8 @@ impl<R: Read + Seek> Reader<R> {
         depth: usize,
         walk: &mut Walk<'_, '_>,
     ) -> io::Result<()> {
-        let (kind, count) = (
-            read_integer::<2>(node, 8) as u16,
-            read_integer::<2>(node, 10) as usize,
-        );
+        let kind = read_integer::<2>(node, 8) as u16;
+        let count = read_integer::<2>(node, 10) as usize;
         let heads_end = NODE_HEAD_BYTES + count * ELEMENT_BYTES;
         if kind != LEAF && (kind != BRANCH || count == 0) {
             return Err(
@@ -218,8 +220,10 @@ impl<R: Read + Seek> Reader<R> {
                 LEAF => (a, b, c, d),
                 _ => (0, a, b, 0),
             };
-            let (head_at, start) = (at + head as u64, head as u64 + position);
-            let (middle, end) = (start + key_bytes, start + key_bytes + value_bytes);
+            let head_at = at + head as u64;
+            let start = head as u64 + position;
+            let middle = start + key_bytes;
+            let end = start + key_bytes + value_bytes;
             if start < std::mem::replace(&mut used, end) || end > node.len() as u64 {
                 return Err(self
                     .corruption_error(head_at, "an element overlaps another or leaves its node"));

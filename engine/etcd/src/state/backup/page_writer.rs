@@ -101,7 +101,9 @@ impl<'a> Writer<'a> {
             }
             self.leaf.push(element);
         }
-        let (mut kind, mut last, mut level) = (LEAF, self.leaf.take(0), 0);
+        let mut kind = LEAF;
+        let mut last = self.leaf.take(0);
+        let mut level = 0;
         while level < self.branches.len() {
             self.add_child(level, kind, last)?;
             (kind, last, level) = (BRANCH, self.branches[level].take(0), level + 1);
@@ -129,7 +131,8 @@ impl<'a> Writer<'a> {
     /// Writes one tree node, and returns the number of its first page.
     fn node(&mut self, kind: u16, elements: &[Element]) -> io::Result<u64> {
         assert!(kind == LEAF || elements.len() >= CHILDREN_MIN);
-        let (mut heads, mut data) = (Vec::new(), Vec::new());
+        let mut heads = Vec::new();
+        let mut data = Vec::new();
         for (key, value) in elements {
             let position = elements.len() * ELEMENT_BYTES - heads.len() + data.len();
             let [position, key_bytes, value_bytes] =
@@ -145,7 +148,8 @@ impl<'a> Writer<'a> {
             }
         }
         let bytes = NODE_HEAD_BYTES + heads.len() + data.len();
-        let (page, pages) = (self.next_page, bytes.div_ceil(PAGE_BYTES));
+        let page = self.next_page;
+        let pages = bytes.div_ceil(PAGE_BYTES);
         let head = node_head(page, kind, elements.len() as u16, pages as u32 - 1);
         let padding = &[0; PAGE_BYTES][..pages * PAGE_BYTES - bytes];
         for part in [&head[..], &heads, &data, padding] {

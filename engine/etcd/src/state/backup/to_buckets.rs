@@ -64,7 +64,9 @@ fn write_nodes(
     early: &[PreHistoryVersion<'_>],
     out: &mut dyn Write,
 ) -> io::Result<[Meta; 2]> {
-    let (mut file, keys, auth) = (Writer::new(out), &store.keys, &store.auth);
+    let mut file = Writer::new(out);
+    let keys = &store.keys;
+    let auth = &store.auth;
     file.bucket(buckets::ALARM, [])?;
     let switches = [
         (buckets::AUTH_ENABLED.into(), vec![auth.is_enabled.into()]),
@@ -124,13 +126,15 @@ fn versions<'a>(
     let history = (keys.history()).changes(keys.positions_from(keys.history_from));
     let mut entries = (early.iter().map(|one| one.1)).chain(history.map(|change| &change.new));
     // An empty store has revision 1.
-    let (mut revision, mut steps) = (1, 0);
+    let mut revision = 1;
+    let mut steps = 0;
     std::iter::from_fn(move || {
         let entry = entries.next();
         let next = entry.map_or(keys.revision, Entry::mod_revision);
         let is_new = std::mem::replace(&mut revision, next) != next;
         steps = if is_new { 1 } else { steps + 1 };
-        let (mut key, mut value) = (revision_key(revision, steps - 1), Vec::new());
+        let mut key = revision_key(revision, steps - 1);
+        let mut value = Vec::new();
         let Some(entry) = entry else {
             // An empty value only carries the revision, as after `etcdutl --bump-revision`.
             return is_new.then_some((key, value));

@@ -125,9 +125,10 @@ pub(in super::super) struct RuleText(pub Vec<Rule>);
 
 fn rule(text: &str) -> Result<RuleText, String> {
     let rules = parse_rules(text).map_err(|error| error.to_string())?;
-    match rules.is_empty() {
-        true => Err("it has no rule".to_owned()),
-        false => Ok(RuleText(rules)),
+    if rules.is_empty() {
+        Err("it has no rule".to_owned())
+    } else {
+        Ok(RuleText(rules))
     }
 }
 

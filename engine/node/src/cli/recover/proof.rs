@@ -24,7 +24,8 @@ pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Optio
             .map(ReplicaKey::of)
             .collect(),
     };
-    let (mut counted, mut reasons) = (BTreeSet::new(), Vec::new());
+    let mut counted = BTreeSet::new();
+    let mut reasons = Vec::new();
     for one in given {
         match exclusion_reason(one, given, &voters) {
             None => drop(counted.insert(one.meta.node_id)),
@@ -33,7 +34,8 @@ pub(super) fn loss_warning(given: &[SurvivingDir], best: &SurvivingDir) -> Optio
     }
     let contradicting = given.iter().filter(|one| contradicts(one, best));
     let more = contradicting.map(|one| {
-        let (dir, id) = (one.dir.display(), best.meta.node_id);
+        let dir = one.dir.display();
+        let id = best.meta.node_id;
         format!(" {dir} knows of records that node {id} lacks.")
     });
     let more: Vec<String> = more.collect();
@@ -61,7 +63,8 @@ fn contradicts(one: &SurvivingDir, best: &SurvivingDir) -> bool {
     if best.remains.lacks_committed_of(&one.remains) {
         return true;
     }
-    let (log, best) = (&one.remains.survivor, &best.remains.survivor);
+    let log = &one.remains.survivor;
+    let best = &best.remains.survivor;
     let named_at = |log: &Survivor| log.voters.as_ref().map(|set| set.offset);
     // Release 0.2.0 recovers without starting a new history, so its single-voter record may occupy
     // an offset at which other logs have data.
@@ -77,7 +80,8 @@ fn exclusion_reason(
     voters: &[ReplicaKey],
 ) -> Option<&'static str> {
     const REPLACED: &str = "does not count, because its voter had another directory";
-    let (id, directory) = (one.meta.node_id, DirectoryId(one.meta.directory_id));
+    let id = one.meta.node_id;
+    let directory = DirectoryId(one.meta.directory_id);
     let Some(voter) = voters.iter().find(|voter| voter.id == id) else {
         return Some("does not count, because it belongs to no known voter");
     };

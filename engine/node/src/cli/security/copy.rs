@@ -31,7 +31,8 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
     let [from] = &from[..] else {
         return Err(SecurityError::new("--from takes the address of one node").into());
     };
-    let (node, address) = (from.to_string(), (from.host.to_string(), from.port));
+    let node = from.to_string();
+    let address = (from.host.to_string(), from.port);
     let texts = fetch_files(&address, &own).map_err(|error| error.at(&node))?;
     check_cluster(&config, &address, &own).map_err(|error| error.at(&node))?;
     if !config.log_dir.is_dir() {
@@ -50,13 +51,12 @@ pub(in crate::cli) fn copy(args: &CopyArgs) -> Result<(), CliError> {
             Some(_) => format!("{shown} is the same as on {node}"),
         }])?;
     }
-    match has_any {
-        true => Ok(()),
-        false => {
-            let text = "the source node has no file that this node's configuration needs. Choose \
+    if has_any {
+        Ok(())
+    } else {
+        let text = "the source node has no file that this node's configuration needs. Choose \
                         another node";
-            Err(SecurityError::new(text).at(node).into())
-        }
+        Err(SecurityError::new(text).at(node).into())
     }
 }
 

@@ -13,7 +13,8 @@ use quorate_wire::ApiRequest;
 
 /// Returns the entries that `change` adds and removes, in the format used by [`Listed`].
 fn entries_of(change: &Change) -> (Vec<String>, Vec<String>) {
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
     match change {
         Change::Users(changes) => changes.iter().for_each(|change| match change {
             UserChange::Set(name, ..) => added.push(name.clone()),
@@ -69,7 +70,8 @@ fn on_each_node(
     nodes: Nodes,
     mut change_one: impl FnMut(NodeId, &(String, u16)) -> Result<String, SecurityError>,
 ) -> Result<(), CliError> {
-    let (mut lines, mut faults) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut faults = Vec::new();
     for &id in nodes.addresses.keys() {
         match nodes.locate(id).and_then(|address| change_one(id, address)) {
             Ok(line) => lines.push(line),

@@ -129,10 +129,11 @@ pub(in crate::cli) fn switch(bootstrap: &Bootstrap) -> Result<(), CliError> {
         print_lines(&["check these users. The files may have some that were removed:".to_owned()])?;
         print_lines(&ask_any(bootstrap, &list_users())?.lines)?;
     }
-    print_lines(&[match is_done {
-        true => "the log has the users and rules already (nothing changed)".to_owned(),
-        false => "the log now has the users and rules. The files count only for the passwords of \
+    print_lines(&[if is_done {
+        "the log has the users and rules already (nothing changed)".to_owned()
+    } else {
+        "the log now has the users and rules. The files count only for the passwords of \
                   nodes and super users, and for the rules with CLUSTER_ACTION"
-            .to_owned(),
+            .to_owned()
     }])
 }

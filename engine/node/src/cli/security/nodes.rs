@@ -56,9 +56,10 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
     run_on_quorum(async |search| {
         let mut client = connect(addresses, kind, options(&bootstrap.quorum.topic), search).await?;
         // A deposed leader does not know the nodes that joined under its successor.
-        let confirmed = match is_for_change {
-            true => client.confirm_leader().await,
-            false => Ok(()),
+        let confirmed = if is_for_change {
+            client.confirm_leader().await
+        } else {
+            Ok(())
         };
         let mut cluster = client.describe_cluster().await?;
         for _ in 0..ELECTIONS_MAX {
@@ -71,10 +72,12 @@ pub(super) fn nodes(bootstrap: &Bootstrap, is_for_change: bool) -> Result<Nodes,
             }
             cluster = client.describe_cluster().await?;
         }
-        let (mut nodes, mut shared_ids) = (BTreeMap::new(), BTreeSet::new());
+        let mut nodes = BTreeMap::new();
+        let mut shared_ids = BTreeSet::new();
         // DescribeCluster omits unresponsive nodes, so take the IDs from DescribeQuorum.
         let quorum = client.describe_quorum().await;
-        let (mut refused, mut voters) = (Vec::new(), Vec::new());
+        let mut refused = Vec::new();
+        let mut voters = Vec::new();
         for quorum in quorum
             .iter()
             .flat_map(|all| &all.topics)

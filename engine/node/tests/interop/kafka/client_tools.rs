@@ -128,7 +128,8 @@ fn a_groups_offset_outlives_the_leader_and_can_be_reset_and_deleted() -> TestRes
     tools.voters.append("three\nfour\n")?;
     tools.prints(CONSOLE, read, "three four");
     let records = read_all(&tools.voters.bootstrap());
-    let (third, end) = (&records[2], records[3].offset + 1);
+    let third = &records[2];
+    let end = records[3].offset + 1;
     let no_lag = format!("shop {TOPIC} 0 {end} {end} 0 ");
     tools.prints(GROUPS, "--describe --group shop", &no_lag);
     tools.prints("GroupsCommand", "--list", "shop Classic");

@@ -129,9 +129,10 @@ impl ScriptGenerator {
         let last = self.one_of(&[(0, 0), (0, 0), (0, 0), (1, 5), (-1, 0), (0, -1)]);
         let is_valid = last.0 >= 0 && last.1 >= 0;
         // A malformed request does not advance the epoch.
-        let epoch = match is_valid {
-            true => self.some_epoch(),
-            false => self.epoch,
+        let epoch = if is_valid {
+            self.some_epoch()
+        } else {
+            self.epoch
         };
         let replica_id = self.one_of(&[2, 3]);
         self.vote_for(replica_id, epoch, last, pre_vote)
@@ -271,7 +272,8 @@ fn is_intended_difference(script: &[ApiRequest], ours: &ApiResponse, theirs: &Ap
 /// Starts voter 1 of three. Kafka and Quorate get the same configuration, except for `more`.
 fn start(node: VotersBuilder, others: [u16; 2], more: &str) -> TestResult<Voters> {
     let mut node = node.cluster_id(RAFT_CLUSTER_ID).setting(more).format()?;
-    let (own, [two, three]) = (node.peer_address(1), others);
+    let own = node.peer_address(1);
+    let [two, three] = others;
     let settings = format!(
         "controller.quorum.voters=1@{own},2@127.0.0.1:{two},3@127.0.0.1:{three}\n\
          listeners=CONTROLLER://{own}\n\

@@ -41,11 +41,13 @@ impl Kafka {
     fn start_as(broker_port: u16, controller_port: u16, can_change: bool, settings: &str) -> Self {
         let ready = Toolchain::Kafka.prepare();
         let mut cluster = cluster().expect("a cluster");
-        let (broker, controller) = (address(broker_port), address(controller_port));
+        let broker = address(broker_port);
+        let controller = address(controller_port);
         let config = cluster.directory().join("kafka.properties");
-        let voters = match can_change {
-            true => format!("controller.quorum.bootstrap.servers={controller}"),
-            false => format!("controller.quorum.voters=1@{controller}"),
+        let voters = if can_change {
+            format!("controller.quorum.bootstrap.servers={controller}")
+        } else {
+            format!("controller.quorum.voters=1@{controller}")
         };
         let text = format!(
             "process.roles=broker,controller\nnode.id=1\n{voters}\n\

@@ -30,7 +30,8 @@ const TIMEOUT_MS: i32 = 10_000;
 /// Builds a sample request in which no list of this API version is empty.
 pub fn about_groups_and_topics(api: ApiKey, version: i16) -> ApiRequest {
     let since = |first, text: &str| (version >= first).then(|| text.to_owned());
-    let (group_id, member_id) = (GROUP.to_owned(), MEMBER.to_owned());
+    let group_id = GROUP.to_owned();
+    let member_id = MEMBER.to_owned();
     let group_instance_id = since(3, "instance-1");
     match api {
         ApiKey::Heartbeat => HeartbeatRequest {
@@ -97,8 +98,10 @@ pub fn about_groups_and_topics(api: ApiKey, version: i16) -> ApiRequest {
 }
 
 fn about_topics(api: ApiKey, version: i16) -> ApiRequest {
-    let (name, made) = (TOPIC.to_owned(), format!("topic-{version}"));
-    let (key, value) = ("cleanup.policy".to_owned(), Some("compact".to_owned()));
+    let name = TOPIC.to_owned();
+    let made = format!("topic-{version}");
+    let key = "cleanup.policy".to_owned();
+    let value = Some("compact".to_owned());
     match api {
         ApiKey::CreateTopics => CreateTopicsRequest {
             topics: vec![NewTopic {

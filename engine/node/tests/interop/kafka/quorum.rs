@@ -159,9 +159,10 @@ impl Quorum {
         let mut told = Vec::new();
         for id in nodes.ids() {
             let port = nodes.port(id) + 100;
-            told.push(match is_tapped {
-                true => nodes.free_port(id as u16),
-                false => port,
+            told.push(if is_tapped {
+                nodes.free_port(id as u16)
+            } else {
+                port
             });
             if is_tapped {
                 self.taps

@@ -43,7 +43,8 @@ fn kafkas_tools_describe_the_quorum_and_read_its_log() -> TestResult {
 
     // Use a follower, which has to query the leader.
     let id = 1 + described.leader_id % 3;
-    let (client, controller) = (voters.address(id), voters.peer_address(id));
+    let client = voters.address(id);
+    let controller = voters.peer_address(id);
     for (flag, address) in [
         ("--bootstrap-controller", &controller),
         ("--bootstrap-server", &client),

@@ -144,9 +144,10 @@ fn read_answer(api: ApiKey, version: i16, frame: &Bytes) -> (ApiResponse, Vec<u8
 /// Builds a sample request for an API version. `id` is the topic id of [`TOPIC`].
 fn sample_request(kind: ListenerKind, api: ApiKey, version: i16, id: Uuid) -> ApiRequest {
     let is_client = kind == ListenerKind::Client;
-    let (topic, topic_id) = match is_client {
-        true => (TOPIC.to_owned(), id),
-        false => (METADATA_TOPIC.to_owned(), METADATA_TOPIC_ID),
+    let (topic, topic_id) = if is_client {
+        (TOPIC.to_owned(), id)
+    } else {
+        (METADATA_TOPIC.to_owned(), METADATA_TOPIC_ID)
     };
     match api {
         ApiKey::Produce => ProduceRequest {

@@ -93,7 +93,9 @@ impl Wiretap {
 /// Spawns a thread that forwards and records bytes until either side closes.
 fn forward(from: &TcpStream, to: &TcpStream, recorded: &Arc<Mutex<Vec<u8>>>) {
     let clone = |stream: &TcpStream| stream.try_clone().expect("a second handle");
-    let (mut from, mut to, recorded) = (clone(from), clone(to), Arc::clone(recorded));
+    let mut from = clone(from);
+    let mut to = clone(to);
+    let recorded = Arc::clone(recorded);
     let _ = to.set_nodelay(true);
     thread::spawn(move || {
         let mut buffer = vec![0; 64 * 1024];

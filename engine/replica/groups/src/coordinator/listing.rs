@@ -37,10 +37,8 @@ impl<T> Coordinator<T> {
                 .collect();
             move |word: &str| words.is_empty() || words.contains(&word.to_lowercase())
         };
-        let (has_state, has_type) = (
-            filter(&request.states_filter),
-            filter(&request.types_filter),
-        );
+        let has_state = filter(&request.states_filter);
+        let has_type = filter(&request.types_filter);
         let names = offsets
             .iter()
             .map(|(name, _)| name)

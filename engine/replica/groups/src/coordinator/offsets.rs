@@ -44,9 +44,10 @@ pub trait OffsetLog {
 
 impl<T> Coordinator<T> {
     fn check_partition(&self, topic: &str, index: i32) -> Result<(), ErrorCode> {
-        match topic == self.topic && index == 0 {
-            true => Ok(()),
-            false => Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION),
+        if topic == self.topic && index == 0 {
+            Ok(())
+        } else {
+            Err(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION)
         }
     }
 

@@ -185,7 +185,8 @@ fn second_member_waits_for_the_first_and_stays_after_that_session_expires() {
     );
     assert_eq!(harness.commit("g", &old, 5, 0), ErrorCode::NONE);
     let first = harness.join(&old.member_id);
-    let (first, second) = (harness.join_response(first), harness.join_response(second));
+    let first = harness.join_response(first);
+    let second = harness.join_response(second);
     assert_eq!((first.members.len(), second.members.len()), (2, 0));
     assert_eq!(
         harness.commit("g", &old, 6, 0),
@@ -301,7 +302,8 @@ fn joins_outside_the_limits_get_their_errors() {
 #[test]
 fn only_members_change_the_offset_of_a_group_with_members() {
     let mut harness = Harness::new();
-    let (member, outsider) = (harness.first(), JoinGroupResponse::default());
+    let member = harness.first();
+    let outsider = JoinGroupResponse::default();
     let delete = |harness: &mut Harness| {
         let request = DeleteGroupsRequest {
             groups_names: vec!["g".into()],

@@ -133,10 +133,8 @@ impl Readers {
         if self.has_room_for_slice() {
             return Some(self.read_next(cx, reader));
         }
-        let (end, bytes_max) = (
-            reader.end(cx.replica),
-            reader.bytes_max.min(INLINE_BYTES_MAX),
-        );
+        let end = reader.end(cx.replica);
+        let bytes_max = reader.bytes_max.min(INLINE_BYTES_MAX);
         let needs_disk = Some(reader.next) < end && !cx.replica.serves_from_memory(reader.next);
         (!needs_disk).then(|| cx.replica.read_below(reader.next, bytes_max, end))
     }
@@ -144,7 +142,8 @@ impl Readers {
     /// Filters a slice inline if that is cheap, and otherwise passes it to the worker thread.
     pub(super) fn filter(&mut self, cx: &mut Context, reader: Reader, slice: Vec<Bytes>) {
         let prefix = reader.filter.as_ref().and_then(|one| one.prefix.as_ref());
-        let (from, prefix) = (reader.next, prefix.expect("the reader has a filter"));
+        let from = reader.next;
+        let prefix = prefix.expect("the reader has a filter");
         if slice.iter().all(Bytes::is_empty) {
             self.respond_with(cx, reader, slice);
         } else if reader
@@ -157,7 +156,8 @@ impl Readers {
                 self.read(cx, reader);
             }
         } else if self.has_room_for_slice() {
-            let (id, prefix) = (CheckId(self.filters.next_id), prefix.clone());
+            let id = CheckId(self.filters.next_id);
+            let prefix = prefix.clone();
             self.filters.next_id += 1;
             let task = CheckTask::Filter {
                 slice,

@@ -48,7 +48,8 @@ fn clients(clients: u64) -> Script {
 
 /// Returns the arrival times of a seeded Poisson process.
 fn random_arrivals(mean_us: f64) -> Vec<u64> {
-    let (mut state, mut at_us) = (7_u32, 0.0);
+    let mut state = 7_u32;
+    let mut at_us = 0.0;
     let next = |_| {
         state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
         at_us -= mean_us * (f64::from(state.max(1)) / f64::from(u32::MAX)).ln();
@@ -61,11 +62,15 @@ fn run(script: &Script) -> Vec<Group> {
     let first = (0..script.clients).map(|client| (client * script.spacing_us, true));
     let independent = script.independent_us.iter().map(|at| (*at, false));
     let mut arrivals = BinaryHeap::from_iter(first.chain(independent).map(Reverse));
-    let (mut gathering, mut groups) = (Gathering::default(), Vec::new());
+    let mut gathering = Gathering::default();
+    let mut groups = Vec::new();
     // Each batch is represented by whether its client returns.
-    let (mut waiting, mut flushing) = (Vec::<bool>::new(), Vec::<bool>::new());
-    let (mut log_end, mut high_watermark) = (Offset(0), Offset(0));
-    let (mut commit_at, mut ready_since) = (None, None);
+    let mut waiting = Vec::<bool>::new();
+    let mut flushing = Vec::<bool>::new();
+    let mut log_end = Offset(0);
+    let mut high_watermark = Offset(0);
+    let mut commit_at = None;
+    let mut ready_since = None;
     while groups.len() < GROUPS {
         let arrival = arrivals.peek().map(|Reverse((at, _))| *at);
         let hold_end = gathering.held_until().map(|at| at.0.div_ceil(1_000));

@@ -38,7 +38,8 @@ fn holds_without(mutant: CleanupMutant, case: impl Fn(Option<CleanupMutant>) -> 
 fn tombstone_stays_while_any_voter_could_serve_its_value() {
     holds_without(CleanupMutant::DeletionsExpireAlone, |mutant| {
         let mut quorum = Quorum::new(COMPACT);
-        let (leader, slow) = (quorum.leader(), quorum.follower());
+        let leader = quorum.leader();
+        let slow = quorum.follower();
         quorum.replica(leader).cleaner.mutant = mutant;
         quorum.nodes[slow].holds_snapshots = true;
         let value = quorum.put("user", 10);
@@ -96,7 +97,8 @@ fn idle_log_compacts_and_expires_all_tombstones_except_the_last() {
 fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
     for policy in [&["cleanup.policy=keep"], &["cleanup.policy=delete"]] {
         let mut quorum = Quorum::new(COMPACT);
-        let (leader, slow) = (quorum.leader(), quorum.follower());
+        let leader = quorum.leader();
+        let slow = quorum.follower();
         quorum.nodes[slow].holds_snapshots = true;
         quorum.nodes[slow].claims_compaction = true;
         quorum.put("user", 10);
@@ -133,7 +135,8 @@ fn value_whose_tombstone_is_gone_stays_hidden_under_a_later_policy() {
 #[test]
 fn snapshot_older_than_a_running_trim_does_not_replace_a_damaged_one() {
     let mut quorum = Quorum::new(COMPACT);
-    let (leader, damaged) = (quorum.leader(), quorum.follower());
+    let leader = quorum.leader();
+    let damaged = quorum.follower();
     fill(&mut quorum);
     quorum.advance_time(25_000);
     quorum.nodes[leader].holds_snapshots = true;
@@ -259,9 +262,10 @@ fn enabling_keys_waits_for_a_former_leader_with_unreported_retention() {
 fn nobody_removes_with_a_clock_ahead(of_leader: bool, mutant: Option<CleanupMutant>) -> bool {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
-    let node = match of_leader {
-        true => quorum.leader(),
-        false => quorum.follower(),
+    let node = if of_leader {
+        quorum.leader()
+    } else {
+        quorum.follower()
     };
     quorum.replica(node).cleaner.mutant = mutant;
     quorum.nodes[node].clock_ahead_ms = HOUR_MS;
@@ -283,7 +287,8 @@ fn fast_clock_does_not_expire_records_early() {
 fn clock_report_from_before_a_leader_clock_jump_is_ignored() {
     let mut quorum = Quorum::new(DELETE);
     fill(&mut quorum);
-    let (leader, follower) = (quorum.leader(), quorum.follower());
+    let leader = quorum.leader();
+    let follower = quorum.follower();
     quorum.nodes[follower].clock_ahead_ms = HOUR_MS;
     quorum.advance_time(2_000);
     quorum.kill(follower);
@@ -389,7 +394,8 @@ fn records_removed_by_the_leader_are_removed_everywhere_despite_a_policy_change(
 #[test]
 fn new_leader_removes_the_records_that_the_previous_leader_removed() {
     let mut quorum = Quorum::new(DELETE);
-    let (leader, late) = (quorum.leader(), quorum.follower());
+    let leader = quorum.leader();
+    let late = quorum.follower();
     quorum.nodes[late].holds_snapshots = true;
     fill(&mut quorum);
     quorum.advance_time(70_000);
@@ -417,7 +423,8 @@ fn restarts_do_not_stop_retention() {
 #[test]
 fn follower_of_an_older_release_leader_mirrors_its_removals() {
     let mut quorum = Quorum::new(&["cleanup.policy=delete", "retention.bytes=20000"]);
-    let (leader, follower) = (quorum.leader(), quorum.follower());
+    let leader = quorum.leader();
+    let follower = quorum.follower();
     quorum.nodes[leader].is_old = true;
     fill(&mut quorum);
     quorum.advance_time(5_000);

@@ -170,10 +170,8 @@ impl Keys {
                 .pop_front_if(|batches| batches.is_empty());
             if !self.index_batch(&header, &batch) {
                 self.hashings += 1;
-                let (id, task) = (
-                    CheckId(self.hashings),
-                    CheckTask::Keys(header, batch, self.hasher),
-                );
+                let id = CheckId(self.hashings);
+                let task = CheckTask::Keys(header, batch, self.hasher);
                 (self.hashing, self.wait) = (Some(BatchCheck { id, task }), Some(Wait::Hashes(id)));
             } else if self.decompressed >= ITERATION_BYTES_MAX {
                 self.wait = Some(Wait::Time(now));

@@ -143,7 +143,8 @@ impl Replay {
 
     fn observe(&mut self, now: Now, header: &BatchHeader, batch: &[u8]) {
         if !header.is_control() {
-            let (data_end, base) = (self.state.data_end, header.base_offset);
+            let data_end = self.state.data_end;
+            let base = header.base_offset;
             self.control_runs.on_data(data_end, base, self.committed);
         }
         self.state.follow(now.instant, header, batch);

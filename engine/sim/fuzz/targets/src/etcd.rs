@@ -12,7 +12,8 @@ use quorate_etcd::state::watches::{Progress, Watches};
 /// Feeds `data` to a framer in chunks of `size` bytes, and returns the messages before the first
 /// error.
 fn frame_in_chunks(format: Format, data: &[u8], size: usize) -> Vec<Bytes> {
-    let (mut framer, mut all) = (Framer::new(format, 4096), Vec::new());
+    let mut framer = Framer::new(format, 4096);
+    let mut all = Vec::new();
     let _ = data.chunks(size).try_for_each(|piece| {
         framer.push(piece);
         std::iter::from_fn(|| framer.pop().transpose())
@@ -28,7 +29,8 @@ pub fn etcd(data: &[u8]) {
     for format in [Format::Grpc, Format::Json] {
         let messages = frame_in_chunks(format, data, usize::MAX);
         assert_eq!(messages, frame_in_chunks(format, data, 3));
-        let (mut store, mut watches) = (Store::default(), Watches::default());
+        let mut store = Store::default();
+        let mut watches = Watches::default();
         let (stream, _) = watches.open();
         for message in messages {
             let _ = check_txn_size(&message);
@@ -73,7 +75,9 @@ pub fn etcd_seeds() -> Vec<Vec<u8>> {
         {"request_txn":{"success":[{"request_delete_range":{"key":"Yg","range_end":"AA"}}]}},
         {"request_range":{"key":"AA","range_end":"AA","revision":2,"sort_target":"VALUE"}}]}}
         {"revoke":{"ID":1}} {"compact":{"revision":4}} {"put":{"key":"YQ"}}"#;
-    let (mut store, mut grpc, mut saved) = (Store::default(), Vec::new(), Vec::new());
+    let mut store = Store::default();
+    let mut grpc = Vec::new();
+    let mut saved = Vec::new();
     for message in frame_in_chunks(Format::Json, json, usize::MAX) {
         let command = Command {
             quota: 1 << 20,

@@ -68,7 +68,8 @@ pub(crate) fn requests_over(
         ..Limits::default()
     };
     let mut connection = Connection::new(kind, limits);
-    let (mut heard, mut said) = (Vec::new(), Vec::new());
+    let mut heard = Vec::new();
+    let mut said = Vec::new();
     let mut end = None;
     for piece in pieces(stream, cuts) {
         let taken = channel.received(piece, &mut connection);

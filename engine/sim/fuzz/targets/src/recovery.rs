@@ -123,7 +123,9 @@ fn edit(disk: &SimDisk, source: &mut Source<'_>) {
     let mut names = disk.list(&dir()).expect("a directory");
     names.push(MARKER.to_owned());
     let path = dir().join(source.choose(&names));
-    let (what, at, count) = (source.byte() % 6, source.word(), usize::from(source.byte()));
+    let what = source.byte() % 6;
+    let at = source.word();
+    let count = usize::from(source.byte());
     let bytes = source.take(count).to_vec();
     let Some(length) = disk.content(&path).map(|content| content.len()) else {
         return disk.put(&path, &bytes);

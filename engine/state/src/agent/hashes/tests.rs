@@ -94,7 +94,8 @@ fn voters_of_another_program_version_raise_the_alarm_but_stop_no_node() {
 
 #[test]
 fn divergence_alarm_is_cleared_by_the_operator_but_not_by_copied_snapshots() {
-    let (mut hashes, copy) = (Hashes::default(), |end, text| voter(5, end, text));
+    let mut hashes = Hashes::default();
+    let copy = |end, text| voter(5, end, text);
     check(&mut hashes, 10, "x", &[copy(10, "x"), voter(0, 10, "y")]);
     for end in [20, 30, 40] {
         check(

@@ -104,10 +104,8 @@ impl Guard {
         (principal, host): (&Principal, IpAddr),
         since: Option<i64>,
     ) -> Result<Rights, SecurityError> {
-        let (is_client, has_login) = (
-            listener.kind == ListenerKind::Client,
-            listener.protocol.has_login(),
-        );
+        let is_client = listener.kind == ListenerKind::Client;
+        let has_login = listener.protocol.has_login();
         if is_client && (self.is_locked() || !self.is_switched()) {
             self.check_serving(has_login)?;
         }
@@ -138,7 +136,8 @@ impl Guard {
     /// Returns whether the user has been deleted since it logged in. Always `false` while users are
     /// stored in files.
     fn is_removed(&self, principal: &Principal, since: Option<i64>) -> bool {
-        let (view, state) = (self.view.load(), self.state.load());
+        let view = self.view.load();
+        let state = self.state.load();
         let name = principal.name.strip_prefix("User:").unwrap_or_default();
         let Some(tables) = view.newest().filter(|_| since.is_some()) else {
             return false;
@@ -153,15 +152,17 @@ impl Guard {
         (principal, host): (&Principal, IpAddr),
         since: Option<i64>,
     ) -> Rights {
-        match self.is_removed(principal, since) {
-            true => Rights::default(),
-            false => self.rights_of(principal, host),
+        if self.is_removed(principal, since) {
+            Rights::default()
+        } else {
+            self.rights_of(principal, host)
         }
     }
 
     /// Returns the permissions that the current ACL rules grant to a principal.
     fn rights_of(&self, principal: &Principal, host: IpAddr) -> Rights {
-        let (view, state) = (self.view.load(), self.state.load());
+        let view = self.view.load();
+        let state = self.state.load();
         let Some(newest) = &view.newest else {
             return self.rights_by_files(principal, host);
         };
@@ -188,10 +189,12 @@ impl Guard {
 
     /// Returns a snapshot of the credentials accepted on listeners of this kind.
     pub(in crate::node) fn passwords(&self, kind: ListenerKind) -> Arc<dyn Passwords> {
-        let (view, state) = (self.view.load_full(), self.state());
-        match view.is_switched() || view.is_unsure {
-            true => Arc::new(Logins { view, state, kind }),
-            false => state.users(),
+        let view = self.view.load_full();
+        let state = self.state();
+        if view.is_switched() || view.is_unsure {
+            Arc::new(Logins { view, state, kind })
+        } else {
+            state.users()
         }
     }
 

@@ -110,7 +110,8 @@ impl SavedAccess {
     /// Returns a message for the operator that lists the restored users and the number of rules.
     #[must_use]
     pub fn restored(&self) -> String {
-        let (count, rules) = (self.users.len(), self.rules);
+        let count = self.users.len();
+        let rules = self.rules;
         let names: Vec<String> = self.users.iter().map(|name| format!("{name:?}")).collect();
         let brought = match count {
             0 => format!("restored {rules} rules and no user"),
@@ -120,13 +121,14 @@ impl SavedAccess {
                 names.join(", ")
             ),
         };
-        match self.is_withheld {
-            false => brought,
-            true => format!(
+        if self.is_withheld {
+            format!(
                 "{brought}. The backup was saved without its users and rules, so no right is given \
                  by default. As a super user, add them again, or import files with `quorate \
                  security switch`"
-            ),
+            )
+        } else {
+            brought
         }
     }
 }

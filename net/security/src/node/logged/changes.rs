@@ -178,9 +178,12 @@ impl Guard {
                 .any(|rule| rule.covers(TOPIC, &self.settings.topic));
         let results = request.creations.iter().map(|wire| {
             let rule = self.check_rule(wire, is_log_open, is_command);
-            let added = rule.and_then(|rule| match rule.is_for_nodes() && !is_command {
-                true => Err(invalid(NODE_RULE)),
-                false => (editor.add_rule(&rule)).map_err(because(ErrorCode::POLICY_VIOLATION)),
+            let added = rule.and_then(|rule| {
+                if rule.is_for_nodes() && !is_command {
+                    Err(invalid(NODE_RULE))
+                } else {
+                    (editor.add_rule(&rule)).map_err(because(ErrorCode::POLICY_VIOLATION))
+                }
             });
             let (error_code, error_message) = code_and_text(added);
             AclCreationResult {
@@ -323,9 +326,10 @@ impl Guard {
                 && self.state().local.passwords(tables, name).is_none()
         };
         // `quorate user remove` names all mechanisms.
-        let is_unknown = match is_command {
-            true => changes.iter().all(is_missing),
-            false => changes.iter().any(is_missing),
+        let is_unknown = if is_command {
+            changes.iter().all(is_missing)
+        } else {
+            changes.iter().any(is_missing)
         };
         if is_unknown {
             let text = format!("there is no user {name:?} with this mechanism");
@@ -348,7 +352,8 @@ fn alter_user(
         (1..=Hash::ALL.len()).contains(&changes.len()),
         "a validated user has at least one change, and at most one per mechanism"
     );
-    let (tables, length) = (editor.tables.clone(), editor.edits.len());
+    let tables = editor.tables.clone();
+    let length = editor.edits.len();
     in_files.iter().for_each(|old| editor.retire_password(old));
     let altered = changes.iter().try_for_each(|change| match change {
         UserChange::Set(name, hash, new) => editor.set_password((name, *hash), new, end.0),
@@ -376,7 +381,8 @@ fn remove_rules<'a>(
     if filters.iter().map(|one| before.cost_of(one)).sum::<usize>() > SCANNED_RULES_MAX {
         return Err(too_much());
     }
-    let (mut response, mut count) = (DeleteAclsResponse::default(), 0);
+    let mut response = DeleteAclsResponse::default();
+    let mut count = 0;
     for filter in &filters {
         let rules = before.matching(filter);
         count += rules.len();

@@ -78,7 +78,8 @@ impl DriftDetector {
     /// Compares the files with the log, and returns a difference once two consecutive calls have
     /// found it. Call every few seconds.
     pub(in crate::node) fn poll(&mut self, guard: &Guard) -> Option<String> {
-        let (view, state) = (guard.view.load_full(), guard.state());
+        let view = guard.view.load_full();
+        let state = guard.state();
         if view.has_heard_of_switch
             && !std::mem::replace(&mut self.has_heard_of_switch, true)
             && guard.has_users_or_rules()
@@ -101,7 +102,9 @@ impl DriftDetector {
             self.find_file_edits(guard, &state, tables);
         }
         // Always check the entries that are in effect from this file, regardless of their age.
-        let (local, mut users, mut rules) = (&state.local, self.users.clone(), self.rules.clone());
+        let local = &state.local;
+        let mut users = self.users.clone();
+        let mut rules = self.rules.clone();
         let own = local
             .names()
             .filter(|it| local.passwords(tables, it).is_some());

@@ -35,12 +35,13 @@ pub(super) struct Editor {
 }
 
 fn check_length(what: &str, text: &str) -> Result<(), SecurityError> {
-    match text.len() <= FIELD_BYTES_MAX {
-        true => Ok(()),
-        false => Err(SecurityError::new(format!(
+    if text.len() <= FIELD_BYTES_MAX {
+        Ok(())
+    } else {
+        Err(SecurityError::new(format!(
             "{what} has {} bytes, and the limit is {FIELD_BYTES_MAX}",
             text.len()
-        ))),
+        )))
     }
 }
 
@@ -52,7 +53,8 @@ fn user_name(principal: &str) -> &str {
 pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), SecurityError> {
     /// An upper bound on the encoding overhead of one entry.
     const FIXED_BYTES: usize = 48;
-    let (mut count, mut bytes) = (0, 2 * ENTRY_BYTES_MAX);
+    let mut count = 0;
+    let mut bytes = 2 * ENTRY_BYTES_MAX;
     for (name, credentials) in users.iter() {
         check_length("the name of a user", name)?;
         count += 1;
@@ -66,13 +68,14 @@ pub(super) fn check_files_fit(users: &Users, rules: &[Rule]) -> Result<(), Secur
         check_length("the name of a resource", rule.name)?;
         bytes += FIXED_BYTES + rule.principal.len() + rule.name.len();
     }
-    match count <= USERS_MAX && rules.len() <= RULES_MAX && bytes <= AccessTables::BYTES_MAX {
-        true => Ok(()),
-        false => Err(SecurityError::new(format!(
+    if count <= USERS_MAX && rules.len() <= RULES_MAX && bytes <= AccessTables::BYTES_MAX {
+        Ok(())
+    } else {
+        Err(SecurityError::new(format!(
             "its files exceed the limits of the log: {USERS_MAX} users and {RULES_MAX} ACLs, with \
              {} MiB in total. Remove some entries first",
             AccessTables::BYTES_MAX >> 20
-        ))),
+        )))
     }
 }
 
@@ -268,7 +271,8 @@ impl Editor {
     /// Adds or removes an ACL rule, and updates derived data such as the rule counts. Panics if the
     /// rule is already in the requested state.
     fn set_rule(&mut self, rule: &RuleRef<'_>, is_added: bool) {
-        let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
+        let row = rule.principal.as_bytes();
+        let key = rule_key(rule);
         let is_present = self.tables.get(AccessTable::Rules, row, &key).is_some();
         assert_ne!(is_present, is_added, "a no-op would corrupt the rule count");
         self.set(AccessTable::Rules, row, &key, is_added.then_some(&[]));

@@ -74,7 +74,8 @@ impl Guard {
         if !request.api().is_about_access() {
             return None;
         }
-        let (view, has_name) = (self.view.load_full(), sender.name != ANONYMOUS);
+        let view = self.view.load_full();
+        let has_name = sender.name != ANONYMOUS;
         let by_files = || {
             let may_copy = has_name && channel.is_encrypted();
             let (response, written) = self.respond_by_files(request, may_copy)?;
@@ -102,11 +103,12 @@ impl Guard {
         &self,
         request: &ApiRequest,
     ) -> Result<(), SecurityError> {
-        match is_list(request) && self.closed_reason().is_some() {
-            true => Err(SecurityError::new(
+        if is_list(request) && self.closed_reason().is_some() {
+            Err(SecurityError::new(
                 "this node has not caught up with a leader, so it cannot list users or ACLs",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

@@ -48,7 +48,8 @@ impl Guard {
 
     /// Checks that this node and all known voters would have CLUSTER_ACTION under `tables`.
     pub(super) fn check_node_rights(&self, tables: &AccessTables) -> Result<(), SecurityError> {
-        let (known, logged_access) = (&self.known_voters(), Some(tables));
+        let known = &self.known_voters();
+        let logged_access = Some(tables);
         (self.state()).check_node_rights(
             &self.settings,
             Voters {

@@ -194,7 +194,8 @@ impl<'a> Tables<'a> {
     }
 
     pub(super) fn has_rule(self, rule: &RuleRef<'_>) -> bool {
-        let (row, key) = (rule.principal.as_bytes(), rule_key(rule));
+        let row = rule.principal.as_bytes();
+        let key = rule_key(rule);
         self.0.get(AccessTable::Rules, row, &key).is_some()
     }
 
@@ -256,12 +257,15 @@ impl<'a> Tables<'a> {
     /// Returns the permissions that `allow.everyone.if.no.acl.found` would grant on resources
     /// without rules.
     pub(super) fn default_permissions(self) -> Rights {
-        let of = |code, resource| match self.has_rule_for(code)
-            || self.denies_by_default(code)
-            || self.has(ACCESS_OMITTED_FLAG)
-        {
-            true => Rights::default(),
-            false => Rights::of(resource, Operation::All),
+        let of = |code, resource| {
+            if self.has_rule_for(code)
+                || self.denies_by_default(code)
+                || self.has(ACCESS_OMITTED_FLAG)
+            {
+                Rights::default()
+            } else {
+                Rights::of(resource, Operation::All)
+            }
         };
         of(TOPIC, Resource::Topic).or(of(CLUSTER, Resource::Cluster))
     }
@@ -269,7 +273,8 @@ impl<'a> Tables<'a> {
     /// Returns the permissions that the rules grant to a principal. As in Kafka, deny overrides
     /// allow.
     pub(super) fn rights(self, principal: &'a Principal, host: IpAddr, topic: &str) -> Rights {
-        let (mut allowed, mut denied) = (Rights::default(), Rights::default());
+        let mut allowed = Rights::default();
+        let mut denied = Rights::default();
         for rule in self.rules_for(principal, host) {
             let resource = match rule.resource {
                 CLUSTER => Resource::Cluster,
@@ -278,9 +283,10 @@ impl<'a> Tables<'a> {
                 TOPIC if rule.is_deny || rule.covers(TOPIC, topic) => Resource::Topic,
                 _ => continue,
             };
-            match rule.is_deny {
-                true => denied = denied.or(Rights::of(resource, rule.operation)),
-                false => allowed = allowed.or(Rights::implied(resource, rule.operation)),
+            if rule.is_deny {
+                denied = denied.or(Rights::of(resource, rule.operation));
+            } else {
+                allowed = allowed.or(Rights::implied(resource, rule.operation));
             }
         }
         allowed.without(denied)

@@ -23,7 +23,8 @@ fn logged_acls_grant_the_same_permissions_as_a_file_across_edits() {
         (seed >> 33) as usize % count
     };
     let resources = ["cluster", "topic", "topic:log", "topic:l*", "topic:other"];
-    let (mut editor, mut in_file) = (Editor::of(&AccessTables::default()), BTreeSet::new());
+    let mut editor = Editor::of(&AccessTables::default());
+    let mut in_file = BTreeSet::new();
     for _ in 0..3_000 {
         if in_file.len() > below(8) {
             let gone = in_file.iter().nth(below(in_file.len())).cloned().unwrap();
@@ -63,7 +64,7 @@ fn logged_acls_grant_the_same_permissions_as_a_file_across_edits() {
         for host in ["10.0.0.1", "::1", "0.0.0.0"].map(|host| host.parse().unwrap()) {
             let user = Principal::user("a");
             let logged = editor.read().rights(&user, host, "log");
-            let logged = logged.or(of_all.unwrap_or(Rights::default()));
+            let logged = logged.or(of_all.unwrap_or_default());
             let mut expected = file.rights_of(&user, host);
             if is_refused {
                 expected = expected.without(Rights::of(Resource::Topic, Operation::All));
@@ -117,7 +118,8 @@ fn group_restriction_outlasts_the_last_rule_while_the_user_can_have_permissions(
         resource: GROUP,
         ..RuleRef::from(&line)
     };
-    let (ann, host) = (Principal::user("ann"), "::1".parse().unwrap());
+    let ann = Principal::user("ann");
+    let host = "::1".parse().unwrap();
     for (allows_without_rule, has_password) in [(true, false), (false, true), (false, false)] {
         let mut editor = Editor::of(&AccessTables::default());
         editor.allows_without_rule = allows_without_rule;
@@ -168,7 +170,8 @@ fn deny_rule_still_applies_after_the_topic_is_renamed() {
     for rule in parse_rules("allow READ topic * User:*\ndeny ALL topic:old * bob").unwrap() {
         editor.add_rule(&RuleRef::from(&rule)).unwrap();
     }
-    let (bob, host) = (Principal::user("bob"), "::1".parse().unwrap());
+    let bob = Principal::user("bob");
+    let host = "::1".parse().unwrap();
     assert_eq!(editor.read().rights(&bob, host, "new"), Rights::default());
 }
 
@@ -176,7 +179,8 @@ fn deny_rule_still_applies_after_the_topic_is_renamed() {
 fn node_acl_that_was_not_imported_into_the_log_grants_nothing() {
     let rules = parse_rules("allow CLUSTER_ACTION cluster * gone").unwrap();
     let local = Local::of(&[], (&Users::default(), &rules), None);
-    let (gone, host) = (Principal::user("gone"), "::1".parse().unwrap());
+    let gone = Principal::user("gone");
+    let host = "::1".parse().unwrap();
     let mut editor = Editor::of(&AccessTables::default());
     let at_switch = BTreeSet::from_iter(rules.clone());
     assert!(local.is_node(&editor.tables, (&gone, host), &at_switch));

@@ -79,9 +79,10 @@ impl View {
     pub(super) fn of(logged: &LoggedAccess, settings: &NodeSettings) -> Self {
         let version = |tables: &Option<Arc<AccessTables>>| {
             let tables = tables.clone()?;
-            let of_all = match settings.allows_without_rule {
-                true => Tables(&tables).default_permissions(),
-                false => Rights::default(),
+            let of_all = if settings.allows_without_rule {
+                Tables(&tables).default_permissions()
+            } else {
+                Rights::default()
             };
             Some(Version { tables, of_all })
         };

@@ -50,9 +50,10 @@ impl Guard {
                 ));
             }
         };
-        let (verb, them) = match files == FileSet::BOTH {
-            true => ("are", "them"),
-            false => ("is", "it"),
+        let (verb, them) = if files == FileSet::BOTH {
+            ("are", "them")
+        } else {
+            ("is", "it")
         };
         let why = match voter {
             Some(voter) => format!("node {voter} has {them}"),

@@ -246,9 +246,10 @@ impl Missing {
         if !lost.is_empty() {
             return LockoutStatus::Locked(lost, None);
         }
-        match self.missing_files.is_empty() || self.has_met_quorum {
-            true => LockoutStatus::Open,
-            false => LockoutStatus::Unsure,
+        if self.missing_files.is_empty() || self.has_met_quorum {
+            LockoutStatus::Open
+        } else {
+            LockoutStatus::Unsure
         }
     }
 }
@@ -272,7 +273,8 @@ mod tests {
 
     #[test]
     fn new_disk_is_locked_once_a_voter_reports_the_missing_security_file() {
-        let (mut missing, now) = (without_rules(), Instant(5));
+        let mut missing = without_rules();
+        let now = Instant(5);
         missing.on_tick(now, 1, Some(2));
         missing.on_report(now, 7, FileSet::BOTH);
         assert_eq!(missing.lockout_status(VOTERS), LockoutStatus::Unsure);
@@ -285,7 +287,8 @@ mod tests {
 
     #[test]
     fn new_quorum_serves_during_the_grace_period_for_its_first_acl() {
-        let (mut missing, now) = (without_rules(), Instant(5));
+        let mut missing = without_rules();
+        let now = Instant(5);
         missing.on_report(now, 2, FileSet::default());
         missing.on_tick(now, 1, Some(2));
         missing.on_report(now, 2, RULES);

@@ -43,13 +43,14 @@ impl Guard {
             }
             ApiRequest::DescribeUserScramCredentials(request) if !request.wants_files => {
                 let users = state.users();
-                match state.has_unread_users {
-                    true => invalid(NO_LOGIN)?,
-                    false => describe_users(
+                if state.has_unread_users {
+                    invalid(NO_LOGIN)?
+                } else {
+                    describe_users(
                         request,
                         || users.iter().map(|(name, _)| name).collect(),
                         |name, hash| Some(users.get(name, hash)?.iterations()),
-                    ),
+                    )
                 }
             }
             _ => return self.serve_files(request, is_private),

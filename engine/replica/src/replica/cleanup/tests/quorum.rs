@@ -97,9 +97,10 @@ impl Quorum {
         let mut config = LogConfig::new("/log-0".into(), [7; 16]);
         config.segment_bytes = 16 * 1024;
         let log = open_log(disk.clone(), config, election.epoch).unwrap();
-        let sets = match log.voters.is_empty() {
-            true => vec![first_voters()],
-            false => log.voters,
+        let sets = if log.voters.is_empty() {
+            vec![first_voters()]
+        } else {
+            log.voters
         };
         let record = |set| voters_record(LISTENER, set).unwrap();
         let records: Vec<_> = sets.iter().map(record).collect();
@@ -209,7 +210,8 @@ impl Quorum {
         }
         let leader = self.leader();
         self.advance_time(500);
-        let (now, replica) = (self.now(leader), self.replica(leader));
+        let now = self.now(leader);
+        let replica = self.replica(leader);
         // These replicas do not introduce themselves, so `change_policy` would refuse.
 
         let written = (replica.raft).repeat_voters(now.instant, false, &mut replica.outputs);
@@ -220,7 +222,8 @@ impl Quorum {
 
     /// Commits a record with a value of `bytes` bytes, or a tombstone for 0. Returns its offset.
     pub fn put_at(&mut self, timestamp: i64, key: &str, bytes: usize) -> i64 {
-        let (mut builder, value) = (BatchBuilder::produced(), vec![1; bytes]);
+        let mut builder = BatchBuilder::produced();
+        let value = vec![1; bytes];
         builder.push(NewRecord {
             timestamp,
             key: Some(key.as_bytes()),
@@ -228,7 +231,8 @@ impl Quorum {
             headers: &[],
         });
         let leader = self.leader();
-        let (now, replica) = (self.now(leader), self.replica(leader));
+        let now = self.now(leader);
+        let replica = self.replica(leader);
         let placed = replica.append_as_leader(now, &builder.build(), 1).unwrap();
         self.run_until_idle();
         placed.start.0
@@ -361,7 +365,8 @@ impl Quorum {
         let Some(node) =
             (0..3).find(|node| id_of(*node) == to && self.nodes[*node].running.is_some())
         else {
-            let (now, replica) = (self.now(from), self.replica(from));
+            let now = self.now(from);
+            let replica = self.replica(from);
             return replica.on_request_failed(now, to, id, RequestFailure::Disconnected);
         };
         if let Request::Fetch(fetch) = &mut request {
@@ -377,7 +382,8 @@ impl Quorum {
             }
         }
         self.tokens += 1;
-        let (now, token) = (self.now(node), RequestToken(self.tokens));
+        let now = self.now(node);
+        let token = RequestToken(self.tokens);
         self.waiting.insert(token, (from, id));
         self.replica(node).on_request(now, token, &request);
     }
@@ -398,7 +404,8 @@ impl Quorum {
             Response::FetchSnapshot(piece) => piece.bytes = records.len() as u64,
             _ => {}
         }
-        let (now, replica) = (self.now(node), self.replica(node));
+        let now = self.now(node);
+        let replica = self.replica(node);
         replica.on_response(now, id_of(from), id, &response, &records);
     }
 }
