@@ -39,6 +39,8 @@ pub use own_problem::OwnProblem;
 pub use process::{Controls, Process, StopRequest};
 /// The client library, whose `Client` is returned by [`Node::client`].
 pub use quorate_client as client;
+#[doc(hidden)]
+pub use quorate_observe::admin::exposition;
 #[doc(inline)]
 pub use quorate_ring::use_built_in_resolver;
 #[doc(inline)]

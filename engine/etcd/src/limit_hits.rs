@@ -1,5 +1,6 @@
 //! Metrics and rate-limited warnings for the resource limits that clients hit.
 
+use quorate_engine::exposition::{Exposition, Kind};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -83,12 +84,12 @@ impl Limit {
     }
 }
 
-/// Returns the hit counters of all limits in Prometheus text format.
-pub fn metric() -> String {
+/// Writes the hit counters of all limits.
+pub fn write_metrics(text: &mut Exposition) {
     const NAME: &str = "quorate_etcd_limit_hits_total";
-    let lines = LIMITS.iter().zip(&HITS).map(|((label, _), hits)| {
+    text.family(NAME, Kind::Counter, "");
+    for ((label, _), hits) in LIMITS.iter().zip(&HITS) {
         let count = hits.count.load(Ordering::Relaxed);
-        format!("{NAME}{{limit=\"{label}\"}} {count}\n")
-    });
-    format!("# TYPE {NAME} counter\n{}", lines.collect::<String>())
+        text.sample(NAME, &[("limit", label)], count);
+    }
 }

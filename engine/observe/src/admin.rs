@@ -13,7 +13,8 @@
 //! | `/api/status`, `/api/history` | the data behind the status page, as JSON |
 
 mod connections;
-mod exposition;
+#[doc(hidden)]
+pub mod exposition;
 mod groups;
 mod health;
 mod history;

@@ -2,7 +2,7 @@
 
 use super::table::ROUTES;
 use crate::api::error::{CANCELED, CODE_NAMES, Result};
-use std::fmt::Write;
+use quorate_engine::exposition::{Exposition, Kind};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
@@ -60,43 +60,45 @@ impl Drop for CallMetrics {
     }
 }
 
-/// Returns the per-RPC metrics in Prometheus text format. An RPC's error counters and histogram
-/// appear only after its first call.
-pub fn metrics() -> String {
-    let mut started = "# TYPE grpc_server_started_total counter\n".to_owned();
-    let mut handled = "# TYPE grpc_server_handled_total counter\n".to_owned();
-    let mut times = "# TYPE grpc_server_handling_seconds histogram\n".to_owned();
+/// Writes the per-RPC metrics. An RPC's error counters and histogram appear only after its first
+/// call.
+pub fn write_metrics(text: &mut Exposition) {
+    const STARTED: &str = "grpc_server_started_total";
+    const HANDLED: &str = "grpc_server_handled_total";
+    const TIME: &str = "grpc_server_handling_seconds";
     let get = |count: &AtomicU64| count.load(Ordering::Relaxed);
-    for (route, counts) in ROUTES.iter().zip(&*COUNTS) {
+    let rpcs = Vec::from_iter(ROUTES.iter().zip(&*COUNTS).map(|(route, counts)| {
         let (service, method) = route.method[1..].split_once('/').expect("it has both");
-        let kind = route.function.kind;
-        let labels =
-            format!(r#"grpc_method="{method}",grpc_service="{service}",grpc_type="{kind}""#);
-        let calls = get(&counts.started);
-        let _ = writeln!(started, "grpc_server_started_total{{{labels}}} {calls}");
+        let labels = [
+            ("grpc_method", method),
+            ("grpc_service", service),
+            ("grpc_type", route.function.kind),
+        ];
+        (labels, counts, get(&counts.started))
+    }));
+    text.family(STARTED, Kind::Counter, "");
+    for (labels, _, calls) in &rpcs {
+        text.sample(STARTED, labels, calls);
+    }
+    text.family(HANDLED, Kind::Counter, "");
+    for &([method, service, kind], counts, calls) in &rpcs {
         let codes = CODE_NAMES.iter().zip(&counts.by_code);
         for (code, count) in codes.take(if calls > 0 { CODE_NAMES.len() } else { 1 }) {
-            let name = "grpc_server_handled_total";
-            let count = get(count);
-            let _ = writeln!(handled, r#"{name}{{grpc_code="{code}",{labels}}} {count}"#);
-        }
-        if calls > 0 {
-            let name = "grpc_server_handling_seconds";
-            let mut below = 0;
-            let bounds = BOUNDS_US.iter().map(|us| seconds(*us).to_string());
-            for (bound, count) in bounds
-                .chain(["+Inf".to_owned()])
-                .zip(&counts.latency_buckets)
-            {
-                below += get(count);
-                let _ = writeln!(times, r#"{name}_bucket{{{labels},le="{bound}"}} {below}"#);
-            }
-            let sum = seconds(get(&counts.total_us));
-            let _ = writeln!(times, "{name}_sum{{{labels}}} {sum}");
-            let _ = writeln!(times, "{name}_count{{{labels}}} {below}");
+            let labels = [("grpc_code", *code), method, service, kind];
+            text.sample(HANDLED, &labels, get(count));
         }
     }
-    started + &handled + &times
+    text.family(TIME, Kind::Histogram, "");
+    for (labels, counts, _) in rpcs.iter().filter(|(_, _, calls)| *calls > 0) {
+        let mut total = 0;
+        let cumulative = counts.latency_buckets.each_ref().map(|count| {
+            total += get(count);
+            total
+        });
+        let bounds = BOUNDS_US.iter().map(|us| seconds(*us).to_string());
+        let sum = seconds(get(&counts.total_us));
+        text.buckets(TIME, labels, bounds.zip(cumulative), sum, total);
+    }
 }
 
 fn seconds(us: u64) -> f64 {

@@ -4,8 +4,8 @@ use super::member::Member;
 use super::{call_metrics, certificate_days, round_trips, socket};
 use crate::api::messages::VERSION;
 use quorate_engine::Pending;
+use quorate_engine::exposition::{Exposition, Kind};
 use rustix::process::{Resource, getrlimit};
-use std::fmt::{Display, Write};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -15,72 +15,61 @@ use tokio::sync::Mutex;
 const ENGINE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The engine metrics that are exported under etcd's names, as
-/// `[engine name, etcd name, type, help]`.
-const RENAMED_METRICS: [[&str; 4]; 4] = [
-    [
+/// `(engine name, etcd name, type, help)`.
+const RENAMED_METRICS: [(&str, &str, Kind, &str); 4] = [
+    (
         "quorate_log_sync_seconds",
         "etcd_disk_wal_fsync_duration_seconds",
-        "histogram",
+        Kind::Histogram,
         "Time to write and flush one group of records to the log.",
-    ],
-    [
+    ),
+    (
         "quorate_log_write_seconds",
         "etcd_disk_backend_commit_duration_seconds",
-        "histogram",
+        Kind::Histogram,
         "Time to write one group of records to the log. There is no separate backend database.",
-    ],
-    [
+    ),
+    (
         "quorate_peer_sent_bytes_total",
         "etcd_network_peer_sent_bytes_total",
-        "counter",
+        Kind::Counter,
         "Total bytes sent to all peers.",
-    ],
-    [
+    ),
+    (
         "quorate_peer_received_bytes_total",
         "etcd_network_peer_received_bytes_total",
-        "counter",
+        Kind::Counter,
         "Total bytes received from all peers.",
-    ],
+    ),
 ];
 
-#[derive(Default)]
-struct Text(String);
-
-impl Text {
-    fn line(&mut self, line: impl Display) {
-        let _ = writeln!(self.0, "{line}");
+/// Writes an info-style gauge with value 1 and `value` as its label value. The sample is omitted if
+/// `value` is `None`.
+fn write_info(text: &mut Exposition, name: &str, label: &str, value: Option<&str>) {
+    text.family(name, Kind::Gauge, "");
+    if let Some(value) = value {
+        text.sample(name, &[(label, value)], 1);
     }
+}
 
-    fn family(&mut self, kind: &str, name: &str) {
-        self.line(format_args!("# TYPE {name} {kind}"));
-    }
-
-    fn one(&mut self, kind: &str, name: &str, value: impl Display) {
-        self.family(kind, name);
-        self.line(format_args!("{name} {value}"));
-    }
-
-    /// Writes an info-style gauge with value 1 and `fact` as its label value. The sample is omitted
-    /// if `fact` is `None`.
-    fn fact(&mut self, name: &str, label: &str, fact: Option<&str>) {
-        self.family("gauge", name);
-        if let Some(fact) = fact {
-            self.line(format_args!("{name}{{{label}={fact:?}}} 1"));
-        }
-    }
+/// Returns the metrics of a process that is still waiting for its cluster.
+pub fn text_while_waiting() -> String {
+    let mut text = Exposition::default();
+    text.one("etcd_server_has_leader", Kind::Gauge, "", 0);
+    text.into_text()
 }
 
 pub async fn text(member: &Member) -> String {
     let of_engine = tokio::time::timeout(ENGINE_TIMEOUT, ask_engine(member)).await;
-    let mut text = Text::default();
+    let mut text = Exposition::default();
     write_member(&mut text, member);
     write_state(&mut text, member);
     write_process(&mut text);
     write_engine(&mut text, &of_engine.ok().flatten().unwrap_or_default());
-    text.0
-        + &round_trips::metrics(member.info.id)
-        + &call_metrics::metrics()
-        + &crate::limit_hits::metric()
+    round_trips::write_metrics(&mut text, member.info.id);
+    call_metrics::write_metrics(&mut text);
+    crate::limit_hits::write_metrics(&mut text);
+    text.into_text()
 }
 
 /// Fetches the engine's metrics.
@@ -98,13 +87,13 @@ async fn ask_engine(member: &Member) -> Option<String> {
     result.ok()
 }
 
-fn write_member(text: &mut Text, member: &Member) {
+fn write_member(text: &mut Exposition, member: &Member) {
     let status = member.node.status();
     let id = format!("{:x}", member.info.id);
     let minor = VERSION.rsplit_once('.').map(|(minor, _)| minor);
-    text.fact("etcd_server_version", "server_version", Some(VERSION));
-    text.fact("etcd_cluster_version", "cluster_version", minor);
-    text.fact("etcd_server_id", "server_id", Some(&id));
+    write_info(text, "etcd_server_version", "server_version", Some(VERSION));
+    write_info(text, "etcd_cluster_version", "cluster_version", minor);
+    write_info(text, "etcd_server_id", "server_id", Some(&id));
     for (name, count) in [
         (
             "etcd_server_leader_changes_seen_total",
@@ -116,7 +105,7 @@ fn write_member(text: &mut Text, member: &Member) {
         ),
         ("quorate_etcd_renewal_rounds_total", &member.renewal_rounds),
     ] {
-        text.one("counter", name, count.load(Ordering::Relaxed));
+        text.one(name, Kind::Counter, "", count.load(Ordering::Relaxed));
     }
     let uncounted = status.health.uncounted_voters as u64;
     for (name, value) in [
@@ -133,20 +122,17 @@ fn write_member(text: &mut Text, member: &Member) {
         ("quorate_disk_full", status.health.is_disk_full.into()),
         ("quorate_uncounted_voters", uncounted),
     ] {
-        text.one("gauge", name, value);
+        text.one(name, Kind::Gauge, "", value);
     }
     let name = "quorate_file_system_risk";
     let found = member.node.file_system();
-    text.family("gauge", name);
-    text.line(format_args!(
-        "{name}{{file_system=\"{}\",risk=\"{}\"}} {}",
-        found.name,
-        found.risk.unwrap_or("none"),
-        u8::from(found.risk.is_some())
-    ));
+    text.family(name, Kind::Gauge, "");
+    let risk = found.risk.unwrap_or("none");
+    let labels = [("file_system", &*found.name), ("risk", risk)];
+    text.sample(name, &labels, u8::from(found.risk.is_some()));
 }
 
-fn write_state(text: &mut Text, member: &Member) {
+fn write_state(text: &mut Exposition, member: &Member) {
     let state = member.machine.lock();
     let store = &state.store;
     let keys = &state.store.keys;
@@ -164,55 +150,50 @@ fn write_state(text: &mut Text, member: &Member) {
         ("etcd_debugging_auth_revision", store.auth.revision as i64),
         ("quorate_etcd_unswept_changes", keys.unswept() as i64),
     ] {
-        text.one("gauge", name, value);
+        text.one(name, Kind::Gauge, "", value);
     }
-    text.one("counter", "etcd_mvcc_put_total", state.puts);
+    text.one("etcd_mvcc_put_total", Kind::Counter, "", state.puts);
     let open_port = member.open_peer_port.as_deref();
     let open_port = open_port.filter(|_| store.auth.is_enabled);
-    text.fact("quorate_etcd_open_peer_port", "url", open_port);
+    write_info(text, "quorate_etcd_open_peer_port", "url", open_port);
 }
 
-fn write_process(text: &mut Text) {
+fn write_process(text: &mut Exposition) {
     for (direction, bytes) in [
         ("sent", &socket::SENT_BYTES),
         ("received", &socket::RECEIVED_BYTES),
     ] {
         let name = format!("etcd_network_client_grpc_{direction}_bytes_total");
-        text.line(format_args!(
-            "# HELP {name} Bytes {direction} on HTTP/2 client connections."
-        ));
-        text.one("counter", &name, bytes.load(Ordering::Relaxed));
+        let help = format!("Bytes {direction} on HTTP/2 client connections.");
+        text.one(&name, Kind::Counter, &help, bytes.load(Ordering::Relaxed));
     }
     if let Some(limit) = getrlimit(Resource::Nofile).current {
-        text.one("gauge", "process_max_fds", limit);
+        text.one("process_max_fds", Kind::Gauge, "", limit);
     }
 }
 
 /// Copies the process metrics and the metrics in `RENAMED_METRICS` from the engine's Prometheus
 /// output.
-fn write_engine(text: &mut Text, page: &str) {
+fn write_engine(text: &mut Exposition, page: &str) {
     let starts = ["process_", "# HELP process_", "# TYPE process_"];
     page.lines()
         .filter(|line| starts.iter().any(|start| line.starts_with(start)))
         .for_each(|line| text.line(line));
     for name in ["quorate_problem", "quorate_certificate_days"] {
-        text.family("gauge", name);
+        text.family(name, Kind::Gauge, "");
         let start = format!("{name}{{");
         page.lines()
             .filter(|line| line.starts_with(&start))
             .for_each(|line| text.line(line));
     }
     if let Some(days) = certificate_days::days_left() {
-        text.line(format_args!(
-            "quorate_certificate_days{{listener=\"CLIENT\"}} {days}"
-        ));
+        text.sample("quorate_certificate_days", &[("listener", "CLIENT")], days);
     }
-    for [theirs, ours, kind, help] in RENAMED_METRICS {
+    for (theirs, ours, kind, help) in RENAMED_METRICS {
         let samples = page.lines().filter_map(|line| line.strip_prefix(theirs));
         for (index, rest) in samples.enumerate() {
             if index == 0 {
-                text.line(format_args!("# HELP {ours} {help}"));
-                text.family(kind, ours);
+                text.family(ours, kind, help);
             }
             text.line(format_args!("{ours}{rest}"));
         }

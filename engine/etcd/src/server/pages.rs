@@ -11,8 +11,6 @@ use serde_json::json;
 const JSON: &str = "application/json";
 const TEXT: &str = "text/plain; charset=utf-8";
 const PROMETHEUS: &str = "text/plain; version=0.0.4";
-const METRICS_WHILE_WAITING: &str =
-    "# TYPE etcd_server_has_leader gauge\netcd_server_has_leader 0\n";
 
 /// Serves one page. `member` is `None` while the process waits for its cluster.
 pub async fn serve(member: Option<&Member>, uri: &Uri) -> Page {
@@ -29,7 +27,7 @@ pub async fn serve(member: Option<&Member>, uri: &Uri) -> Page {
         }
         "/metrics" => match member {
             Some(member) => (PROMETHEUS, (200, metrics::text(member).await)),
-            None => (PROMETHEUS, (200, METRICS_WHILE_WAITING.to_owned())),
+            None => (PROMETHEUS, (200, metrics::text_while_waiting())),
         },
         "/health" => (JSON, probes::health(member, query).await),
         path => match probes::run_checks(member, path, query).await {

@@ -9,6 +9,7 @@ use crate::state::ids::member_id;
 use crate::url::Url;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use quorate_engine::exposition::{Exposition, Kind};
 use std::collections::BTreeMap;
 use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
@@ -108,35 +109,31 @@ fn time_of_connect(url: &str) -> Option<Duration> {
     })
 }
 
-/// Returns the peer round-trip metrics in Prometheus text format. The `To` label is the peer's
-/// member ID in hex, as etcdctl prints it.
-pub fn metrics(own_id: u64) -> String {
+/// Writes the peer round-trip metrics. The `To` label is the peer's member ID in hex, as etcdctl
+/// prints it.
+pub fn write_metrics(text: &mut Exposition, own_id: u64) {
     const ACTIVE: &str = "etcd_network_active_peers";
     const TIME: &str = "etcd_network_peer_round_trip_time_seconds";
     const FAILURES: &str = "etcd_network_peer_sent_failures_total";
-    let mut times = format!(
-        "# HELP {TIME} TCP connect time to a member's peer port, probed every 2 s.\n\
-         # TYPE {TIME} histogram\n"
-    );
-    let mut failures = format!(
-        "# HELP {FAILURES} Peer probes that failed, or whose member was out of contact with the \
-         leader.\n\
-         # TYPE {FAILURES} counter\n"
-    );
-    let mut active = format!("# TYPE {ACTIVE} gauge\n");
-    for (id, link) in &*LINKS.lock() {
-        let is_active = u8::from(link.is_active);
-        active += &format!("{ACTIVE}{{Local=\"{own_id:x}\",Remote=\"{id:x}\"}} {is_active}\n");
-        let to = format!("To=\"{id:x}\"");
-        let count = link.count;
+    let links = LINKS.lock();
+    let links = Vec::from_iter(links.iter().map(|(id, link)| (format!("{id:x}"), link)));
+    let help = "TCP connect time to a member's peer port, probed every 2 s.";
+    text.family(TIME, Kind::Histogram, help);
+    for (id, link) in &links {
+        let bounds = bounds().map(|bound| (bound.as_micros() as f64 / 1e6).to_string());
+        let buckets = bounds.zip(link.buckets);
         let sum = link.sum.as_secs_f64();
-        for (bound, within) in bounds().zip(link.buckets) {
-            let bound = bound.as_micros() as f64 / 1e6;
-            times += &format!("{TIME}_bucket{{{to},le=\"{bound}\"}} {within}\n");
-        }
-        times += &format!("{TIME}_bucket{{{to},le=\"+Inf\"}} {count}\n");
-        times += &format!("{TIME}_sum{{{to}}} {sum}\n{TIME}_count{{{to}}} {count}\n");
-        failures += &format!("{FAILURES}{{{to}}} {}\n", link.failures);
+        text.buckets(TIME, &[("To", id)], buckets, sum, link.count);
     }
-    times + &failures + &active
+    let help = "Peer probes that failed, or whose member was out of contact with the leader.";
+    text.family(FAILURES, Kind::Counter, help);
+    for (id, link) in &links {
+        text.sample(FAILURES, &[("To", id)], link.failures);
+    }
+    text.family(ACTIVE, Kind::Gauge, "");
+    let own_id = format!("{own_id:x}");
+    for (id, link) in &links {
+        let is_active = u8::from(link.is_active);
+        text.sample(ACTIVE, &[("Local", &own_id), ("Remote", id)], is_active);
+    }
 }

@@ -1,39 +1,47 @@
 //! A writer for the Prometheus text exposition format, version 0.0.4. The `prometheus` module
-//! defines which metrics are exposed.
+//! defines which metrics a node exposes. `quorate-etcd` uses this writer for its own metrics.
 
 use crate::metrics::{Counts, Histogram, NamedCounters};
 use std::fmt::{Display, Write as _};
 
 /// A builder for the body of a metrics response.
 #[derive(Debug, Default)]
-pub(super) struct Exposition {
+pub struct Exposition {
     text: String,
 }
 
 /// The type of a metric family.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Kind {
+pub enum Kind {
     Counter,
     Gauge,
     Histogram,
 }
 
 /// The labels of a sample as name-value pairs. Values are escaped, but names are not.
-pub(super) type Labels<'a> = &'a [(&'a str, &'a str)];
+pub type Labels<'a> = &'a [(&'a str, &'a str)];
 
 impl Exposition {
-    /// Writes the `HELP` and `TYPE` lines that start a metric family.
-    pub(super) fn family(&mut self, name: &str, kind: Kind, help: &str) {
+    /// Writes the `HELP` and `TYPE` lines that start a metric family. An empty `help` is omitted.
+    pub fn family(&mut self, name: &str, kind: Kind, help: &str) {
         let kind = match kind {
             Kind::Counter => "counter",
             Kind::Gauge => "gauge",
             Kind::Histogram => "histogram",
         };
-        writeln!(self.text, "# HELP {name} {help}\n# TYPE {name} {kind}").expect("it is a String");
+        if !help.is_empty() {
+            self.line(format_args!("# HELP {name} {help}"));
+        }
+        self.line(format_args!("# TYPE {name} {kind}"));
+    }
+
+    /// Writes a line that is already in the exposition format.
+    pub fn line(&mut self, line: impl Display) {
+        writeln!(self.text, "{line}").expect("it is a String");
     }
 
     /// Writes one sample of the current family.
-    pub(super) fn sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
+    pub fn sample(&mut self, name: &str, labels: Labels<'_>, value: impl Display) {
         self.text.push_str(name);
         for (index, (label, value)) in labels.iter().enumerate() {
             self.text.push(if index == 0 { '{' } else { ',' });
@@ -48,7 +56,7 @@ impl Exposition {
     }
 
     /// Writes a family with a single unlabelled sample.
-    pub(super) fn one(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
+    pub fn one(&mut self, name: &str, kind: Kind, help: &str, value: impl Display) {
         self.family(name, kind, help);
         self.sample(name, &[], value);
     }
@@ -77,24 +85,33 @@ impl Exposition {
         histogram: &Histogram,
     ) {
         let counts: Counts = histogram.read();
-        let bucket = format!("{name}_bucket");
-        for bound in scale.bounds() {
-            let shown = scale.format_value(bound);
-            let labels: Vec<_> = labels.iter().copied().chain([("le", &*shown)]).collect();
-            self.sample(&bucket, &labels, counts.at_most(bound));
-        }
-        let all = counts.count();
-        let labels_inf: Vec<_> = labels.iter().copied().chain([("le", "+Inf")]).collect();
-        self.sample(&bucket, &labels_inf, all);
-        self.sample(
-            &format!("{name}_sum"),
-            labels,
-            scale.format_value(counts.sum()),
-        );
-        self.sample(&format!("{name}_count"), labels, all);
+        let buckets = scale
+            .bounds()
+            .map(|bound| (scale.format_value(bound), counts.at_most(bound)));
+        let sum = scale.format_value(counts.sum());
+        self.buckets(name, labels, buckets, sum, counts.count());
     }
 
-    pub(super) fn into_text(self) -> String {
+    /// Writes a histogram in the current family from its finite upper bounds, each with its
+    /// cumulative count.
+    pub fn buckets(
+        &mut self,
+        name: &str,
+        labels: Labels<'_>,
+        buckets: impl Iterator<Item = (String, u64)>,
+        sum: impl Display,
+        count: u64,
+    ) {
+        let bucket = format!("{name}_bucket");
+        for (bound, within) in buckets.chain([("+Inf".to_owned(), count)]) {
+            let labels: Vec<_> = labels.iter().copied().chain([("le", &*bound)]).collect();
+            self.sample(&bucket, &labels, within);
+        }
+        self.sample(&format!("{name}_sum"), labels, sum);
+        self.sample(&format!("{name}_count"), labels, count);
+    }
+
+    pub fn into_text(self) -> String {
         self.text
     }
 }
