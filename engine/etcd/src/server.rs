@@ -36,6 +36,7 @@ mod metrics;
 mod outlet;
 mod pages;
 pub mod passwords;
+mod peer_probe;
 pub mod port;
 mod probes;
 mod reachability;

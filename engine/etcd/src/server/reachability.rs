@@ -6,27 +6,19 @@
 //! URL from outside, so it asks the leader to connect.
 
 use super::member::{Member, TIMEOUT};
+use super::peer_probe;
 use crate::api::error::{Error, Result};
 use crate::state::machine::{Question, Reachability};
 use crate::state::reachability::{Process, verdict};
 use crate::url::Url;
-use futures_util::future::select_ok;
 use prost::Message;
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::io::AsyncReadExt;
-use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-/// The timeout of a probe. It allows for one SYN retransmission, which the kernel sends after 1 s.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const QUESTION_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long a proxy gets to close a connection for which it has no backend.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(10);
 
 /// Fails if this member is a voter to which its leader cannot connect. It passes if no leader
 /// responds, because the check of a linearizable read reports that.
@@ -73,7 +65,7 @@ pub async fn run_probes(member: Arc<Member>) {
 
 async fn probe(member: Arc<Member>, process: Process) {
     let is_reached = match announced_url(&member, process.0) {
-        Some(url) => timeout(PROBE_TIMEOUT, is_open(&url)).await == Ok(true),
+        Some(url) => peer_probe::is_open(&url).await,
         // A member fails its other checks until it has announced itself.
         None => true,
     };
@@ -85,21 +77,4 @@ async fn probe(member: Arc<Member>, process: Process) {
 fn announced_url(member: &Member, id: u64) -> Option<Url> {
     let membership = member.membership();
     membership.announcement(id)?.peer_urls.first()?.parse().ok()
-}
-
-async fn is_open(url: &Url) -> bool {
-    let addresses = lookup_host(url.address()).await.into_iter().flatten();
-    let attempts = Vec::from_iter(addresses.map(|address| Box::pin(connect(address))));
-    !attempts.is_empty() && select_ok(attempts).await.is_ok()
-}
-
-/// Succeeds if a connection to `address` opens, and stays open for a moment.
-async fn connect(address: SocketAddr) -> io::Result<()> {
-    let began = Instant::now();
-    let mut stream = TcpStream::connect(address).await?;
-    let round_trip = began.elapsed().min(10 * CLOSE_TIMEOUT);
-    match timeout(CLOSE_TIMEOUT + round_trip, stream.read_u8()).await {
-        Ok(Err(closed)) => Err(closed),
-        _ => Ok(()),
-    }
 }

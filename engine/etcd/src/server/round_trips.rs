@@ -4,21 +4,16 @@
 //! therefore does not depend on the peer's load, and needs no additional protocol.
 
 use super::member::{Member, with_timeout};
-use super::members;
+use super::{members, peer_probe};
 use crate::state::ids::member_id;
-use crate::url::Url;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use quorate_engine::exposition::{Exposition, Kind};
 use std::collections::BTreeMap;
-use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The timeout of a probe connection. It allows for one SYN retransmission, which the kernel sends
-/// after 1 s.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of histogram buckets. As in etcd, their bounds start at 0.1 ms and double each time.
 const BUCKETS: usize = 16;
 
@@ -62,12 +57,9 @@ async fn measure_once(member: &Member) {
     let mut others = members::local_member_list(member);
     // An added member has no name until it starts.
     others.retain(|one| one.id != member.info.id && !one.name.is_empty());
-    let connects = others.iter().map(|one| {
-        // Use a separate thread, so that the measurement includes no scheduling delay from client
-        // tasks.
-        let urls = one.peer_urls.clone();
-        tokio::task::spawn_blocking(move || urls.iter().find_map(|url| time_of_connect(url)))
-    });
+    let connects = others
+        .iter()
+        .map(|one| peer_probe::connect_time(&one.peer_urls));
     let times = join_all(connects).await;
     let heard = if others.is_empty() {
         None
@@ -78,7 +70,6 @@ async fn measure_once(member: &Member) {
     links.retain(|id, _| others.iter().any(|one| one.id == *id));
     for (other, time) in others.iter().zip(times) {
         let link = links.entry(other.id).or_default();
-        let time = time.ok().flatten();
         let is_silent = heard.as_ref().is_some_and(|ids| !ids.contains(&other.id));
         link.is_active = time.is_some() && !is_silent;
         link.failures += u64::from(!link.is_active);
@@ -97,16 +88,6 @@ async fn fetching_member_ids(member: &Member) -> Option<Vec<u64>> {
     let peers = with_timeout(member.node.peers()).await.ok()?;
     let reachable = peers.iter().filter(|peer| peer.is_reachable);
     Some(reachable.map(|peer| member_id(peer.id)).collect())
-}
-
-/// Measures the duration of a TCP connect to `url`, excluding DNS resolution and failed attempts.
-fn time_of_connect(url: &str) -> Option<Duration> {
-    let mut addresses = url.parse::<Url>().ok()?.address().to_socket_addrs().ok()?;
-    addresses.find_map(|address| {
-        let start = Instant::now();
-        let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
-        stream.is_ok().then(|| start.elapsed())
-    })
 }
 
 /// Writes the peer round-trip metrics. The `To` label is the peer's member ID in hex, as etcdctl
