@@ -2,6 +2,7 @@
 //! affecting other tests. Creating them needs root.
 
 use super::wait_for;
+use quorate_testbed::loop_device;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -87,9 +88,8 @@ impl LoopDisk {
         let file = File::create(&image).map_err(|error| error.to_string())?;
         file.set_len(bytes).map_err(|error| error.to_string())?;
         let sector = sector_bytes.to_string();
-        let mut losetup = Command::new("losetup");
-        losetup.args(["--find", "--show", "--sector-size", &sector]);
-        let device = succeeds(losetup.arg(&image))?;
+        let device = loop_device::attach(&image, &["--sector-size", &sector])
+            .map_err(|error| error.to_string())?;
         let at = dir.join(name);
         fs::create_dir(&at).map_err(|error| error.to_string())?;
         let disk = Self { kind, device, at };
@@ -206,10 +206,7 @@ impl Drop for Frozen<'_> {
 
 impl Drop for LoopDisk {
     fn drop(&mut self) {
-        // Unmount lazily, because the kernel closes a ring's files shortly after its process exits.
-        let _ = Command::new("umount").arg("--lazy").arg(&self.at).output();
-        let _ = Command::new("losetup")
-            .args(["--detach", &self.device])
-            .output();
+        let _ = loop_device::unmount(&self.at);
+        let _ = loop_device::detach(&self.device);
     }
 }

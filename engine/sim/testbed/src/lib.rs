@@ -15,6 +15,8 @@ pub mod archives;
 mod builder;
 mod cluster;
 mod conversation;
+#[doc(hidden)]
+pub mod loop_device;
 mod machine;
 mod model_disk;
 mod network;

@@ -19,6 +19,7 @@ mod speed;
 pub use medium::DiskCounts;
 pub use speed::DiskSpeed;
 
+use crate::loop_device::{self, run, unmount};
 use device::Device;
 use fuser::BackgroundSession;
 use image_file::{IMAGE_NAME, ImageFile};
@@ -166,8 +167,7 @@ impl ModelDisk {
 
     fn attach(&mut self) -> io::Result<String> {
         let image = self.folder.path().join("fuse").join(IMAGE_NAME);
-        let options = ["--find", "--show", "--direct-io=on"];
-        let loop_device = run(Command::new("losetup").args(options).arg(image))?;
+        let loop_device = loop_device::attach(&image, &["--direct-io=on"])?;
         self.loop_device = Some(loop_device.clone());
         set_write_cache(&loop_device, self.model.has_write_cache)?;
         Ok(loop_device)
@@ -190,17 +190,16 @@ impl ModelDisk {
         };
         // The next user of the loop device inherits this setting.
         set_write_cache(&loop_device, true)?;
-        run(Command::new("losetup").args(["--detach", &loop_device])).map(drop)
+        loop_device::detach(&loop_device)
     }
 }
 
 impl Drop for ModelDisk {
     fn drop(&mut self) {
         self.device.set_speed(DiskSpeed::UNLIMITED);
-        let unmount = |path| run(Command::new("umount").arg("--lazy").arg(path));
-        let _ = unmount(self.path());
+        let _ = unmount(&self.path());
         let _ = self.detach();
-        let _ = unmount(self.folder.path().join("fuse"));
+        let _ = unmount(&self.folder.path().join("fuse"));
     }
 }
 
@@ -212,17 +211,4 @@ fn set_write_cache(loop_device: &str, has_cache: bool) -> io::Result<()> {
         "write through"
     };
     fs::write(format!("/sys/block/{name}/queue/write_cache"), mode)
-}
-
-/// Runs `command` and returns its trimmed stdout, or an error with its stderr if it fails.
-fn run(command: &mut Command) -> io::Result<String> {
-    let output = command.output()?;
-    let text = |bytes| String::from_utf8_lossy(bytes).trim().to_owned();
-    match output.status.success() {
-        true => Ok(text(&output.stdout)),
-        false => Err(io::Error::other(format!(
-            "{command:?}: {}",
-            text(&output.stderr)
-        ))),
-    }
 }
