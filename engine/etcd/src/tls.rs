@@ -25,7 +25,7 @@ pub struct Files {
     pub key: String,
     /// The path of the trusted CA file. If set, the remote side must present a certificate signed
     /// by that CA.
-    pub ca_file: String,
+    pub authority: String,
     /// The path of the certificate revocation list.
     pub revoked: String,
     pub allowed_common_names: Vec<String>,
@@ -67,13 +67,13 @@ impl Files {
     /// Loads the certificates of the CA file, or those of the system if no file is set. As in Go,
     /// malformed certificates are skipped.
     pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, String> {
-        let mut trusted = match &*self.ca_file {
+        let mut trusted = match &*self.authority {
             "" => rustls_native_certs::load_native_certs().certs,
             path => certificates(path)?,
         };
         trusted.retain(|der| RootCertStore::empty().add(der.clone()).is_ok());
-        if trusted.is_empty() && !self.ca_file.is_empty() {
-            return Err(format!("{} has no usable certificate", self.ca_file));
+        if trusted.is_empty() && !self.authority.is_empty() {
+            return Err(format!("{} has no usable certificate", self.authority));
         }
         Ok(trusted)
     }
@@ -155,8 +155,8 @@ impl Files {
         if !self.cert.is_empty() {
             self.identity()?;
         }
-        if !self.ca_file.is_empty() {
-            read(&self.ca_file)?;
+        if !self.authority.is_empty() {
+            read(&self.authority)?;
         }
         self.rules().map(drop)
     }
@@ -168,7 +168,7 @@ impl Files {
         mut load: impl FnMut(&Self) -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
         let reader = FileReader::default();
-        for path in [&self.cert, &self.key, &self.ca_file, &self.revoked] {
+        for path in [&self.cert, &self.key, &self.authority, &self.revoked] {
             // The reader also watches a file that it cannot read. `load` reports that error.
             let _ = reader.bytes(Path::new(path));
         }
@@ -196,7 +196,7 @@ impl Files {
     }
 
     fn warn_of_expiry(&self) {
-        for path in [&self.cert, &self.ca_file] {
+        for path in [&self.cert, &self.authority] {
             for warning in expiry_warnings(&certificates(path).unwrap_or_default()) {
                 tracing::warn!("{path}: {warning}");
             }

@@ -69,7 +69,7 @@ impl Acceptor {
     ) -> Result<Arc<Self>, String> {
         let read_identity = move |files: &Files| own.clone().map_or_else(|| files.identity(), Ok);
         let read_trusted = |files: &Files| {
-            (!files.ca_file.is_empty())
+            (!files.authority.is_empty())
                 .then(|| files.trusted())
                 .transpose()
         };

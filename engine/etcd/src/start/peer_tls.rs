@@ -40,7 +40,7 @@ pub fn configure(
     let caller = client_certificate_files(flags, files.as_ref())?;
     if let Some(files) = files {
         files.rules()?;
-        peers.need_certificate = !files.ca_file.is_empty();
+        peers.need_certificate = !files.authority.is_empty();
         config = with_tls_settings(config, &files);
         if files.cert.is_empty() {
             let urls = [&cluster.listener, &cluster.advertised].into_iter();
@@ -149,7 +149,7 @@ fn with_tls_settings(config: Config, files: &Files) -> Config {
         _ => "TLSv1.3",
     });
     let suites = files.suites.iter().filter_map(|one| one.suite().as_str());
-    let client_auth = if files.ca_file.is_empty() {
+    let client_auth = if files.authority.is_empty() {
         ""
     } else {
         "required"
@@ -157,7 +157,7 @@ fn with_tls_settings(config: Config, files: &Files) -> Config {
     [
         ("listener.security.protocol.map", "CONTROLLER:SSL"),
         ("ssl.enabled.protocols", &Vec::from_iter(versions).join(",")),
-        ("ssl.truststore.location", &files.ca_file),
+        ("ssl.truststore.location", &files.authority),
         ("ssl.client.auth", client_auth),
         (
             "quorate.ssl.cipher.suites",

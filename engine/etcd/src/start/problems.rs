@@ -83,7 +83,7 @@ impl StartFiles {
         directory::first_flags(&self.layout.files(&self.dir))?;
         if let Some(files) = &self.client_tls {
             files.check()?;
-            if !files.ca_file.is_empty() {
+            if !files.authority.is_empty() {
                 files.trusted()?;
             }
         }

@@ -29,7 +29,7 @@ pub fn no_certificate(side: &str) -> String {
 /// `is_used` says whether any of the listeners uses TLS; if not, the result is `None`. An empty
 /// certificate path in the result requests a self-signed certificate.
 pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, String> {
-    let [cert, key, ca_file] = ["cert-file", "key-file", "trusted-ca-file"]
+    let [cert, key, authority] = ["cert-file", "key-file", "trusted-ca-file"]
         .map(|name| flags.text(&format!("{side}{name}")).to_owned());
     let other = if side.is_empty() { "client-" } else { side };
     let guards = ["crl-file", "cert-allowed-cn", "cert-allowed-hostname"]
@@ -37,7 +37,7 @@ pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, 
     let mut files = Files {
         cert,
         key,
-        ca_file,
+        authority,
         revoked: flags.text(&guards[0]).to_owned(),
         allowed_common_names: names(flags, &guards[1])?,
         allowed_host_names: names(flags, &guards[2])?,
@@ -52,13 +52,13 @@ pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, 
     let has_own = !files.cert.is_empty() || !files.key.is_empty();
     let wants_auto = flags.switch(&format!("{side}auto-tls"))? == Some(true);
     let is_auto = wants_auto && !has_own;
-    if is_auto && !side.is_empty() && (guard.is_some() || !files.ca_file.is_empty()) {
+    if is_auto && !side.is_empty() && (guard.is_some() || !files.authority.is_empty()) {
         return Err(format!(
             "--{} cannot work with --peer-auto-tls, because no CA signs those certificates. Use \
              --peer-cert-file and --peer-key-file",
             guard.map_or("peer-trusted-ca-file", |name| name)
         ));
-    } else if let Some(guard) = guard.filter(|_| files.ca_file.is_empty()) {
+    } else if let Some(guard) = guard.filter(|_| files.authority.is_empty()) {
         return Err(format!("--{guard} needs --{side}trusted-ca-file"));
     } else if !files.allowed_common_names.is_empty() && !files.allowed_host_names.is_empty() {
         let [_, common, host] = guards;
@@ -67,7 +67,7 @@ pub fn files(flags: &Flags, side: &str, is_used: bool) -> Result<Option<Files>, 
         ));
     } else if is_used && !is_auto && (files.cert.is_empty() || files.key.is_empty()) {
         return Err(no_certificate(side));
-    } else if !is_used && (has_own || !files.ca_file.is_empty()) {
+    } else if !is_used && (has_own || !files.authority.is_empty()) {
         return Err(format!(
             "--{side}cert-file and the related TLS flags would have no effect, because their \
              listeners use http. Use https, or remove these flags"

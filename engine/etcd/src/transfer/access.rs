@@ -40,12 +40,12 @@ impl Access {
     /// Connects to `url`, and logs in if a user is configured and the server has authentication
     /// enabled.
     pub async fn connect(&self, url: &str) -> Result<Client, String> {
-        let [cert, key, ca_file] =
+        let [cert, key, authority] =
             [&self.cert, &self.key, &self.cacert].map(|path| path.clone().unwrap_or_default());
         let files = Files {
             cert,
             key,
-            ca_file,
+            authority,
             ..Files::default()
         };
         let mut client = (Client::connect(url, &files).await)

@@ -165,7 +165,7 @@ fn secured_cluster_accepts_only_certificates_of_the_current_ca() {
         let client = block_on(Client::connect(
             &members.url(0),
             &Files {
-                ca_file: members.path("ca.pem"),
+                authority: members.path("ca.pem"),
                 ..files
             },
         ));
@@ -189,7 +189,7 @@ fn expired_certificate_is_refused_without_blocking_a_ca_change() {
     let members = Members::new(1, "").secured().started();
     let strangers = Members::new(1, "").secured();
     let mut files = members.tls.clone();
-    for path in [&mut files.cert, &mut files.key, &mut files.ca_file] {
+    for path in [&mut files.cert, &mut files.key, &mut files.authority] {
         fs::copy(&*path, format!("{path}.old")).unwrap();
         *path += ".old";
     }
@@ -203,14 +203,14 @@ fn expired_certificate_is_refused_without_blocking_a_ca_change() {
             .pem(),
     )
     .unwrap();
-    fs::copy(&strangers.tls.ca_file, &members.tls.ca_file).unwrap();
+    fs::copy(&strangers.tls.authority, &members.tls.authority).unwrap();
     let status = |files: &Files| {
         block_on(Client::connect(&members.url(0), files))
             .and_then(|client| Session::new(client).call("status {}"))
     };
     members.wait_for("the refusal", || status(&files).err());
     status(&Files {
-        ca_file: files.ca_file,
+        authority: files.authority,
         ..strangers.tls.clone()
     })
     .unwrap();

@@ -47,14 +47,14 @@ impl Authority {
         params.serial_number = Some(serial.into());
         edit(&mut params);
         let pair = KeyPair::generate().unwrap();
-        let [cert, key, ca_file] = [&format!("{name}.pem"), &format!("{name}.key"), "ca.pem"]
+        let [cert, key, authority] = [&format!("{name}.pem"), &format!("{name}.key"), "ca.pem"]
             .map(|file| self.1.join(file).display().to_string());
         fs::write(&cert, params.signed_by(&pair, &self.0).unwrap().pem()).unwrap();
         fs::write(&key, pair.serialize_pem()).unwrap();
         Files {
             cert,
             key,
-            ca_file,
+            authority,
             ..Files::default()
         }
     }
@@ -125,12 +125,12 @@ fn client_certificate_in_the_ca_file_is_accepted_but_cannot_act_as_a_ca() {
     let listed = Files {
         cert: members.path("app.pem"),
         key: members.path("app.key"),
-        ca_file: members.path("ca.pem"),
+        authority: members.path("ca.pem"),
         ..Files::default()
     };
     fs::write(&listed.cert, app.pem()).unwrap();
     fs::write(&listed.key, app.key().serialize_pem()).unwrap();
-    fs::write(&listed.ca_file, authority.0.pem() + &app.pem()).unwrap();
+    fs::write(&listed.authority, authority.0.pem() + &app.pem()).unwrap();
     let forged = Authority(app, authority.1).sign("root", 2, "127.0.0.1", |_| {});
 
     let members = members.started();
@@ -164,7 +164,7 @@ fn self_signed_certificates_form_a_cluster_and_stay_until_they_expire() {
     members.flags = "--auto-tls --peer-auto-tls --self-signed-cert-validity 3".to_owned();
     let file = |side: &str, name: &str| format!("m0.etcd/fixtures/{side}/{name}.pem");
     let paths = ["client", "peer"].map(|side| members.path(&file(side, "cert")));
-    members.tls.ca_file = paths[0].clone();
+    members.tls.authority = paths[0].clone();
     let certificates = || paths.clone().map(|path| fs::read(path).unwrap());
     members.start(0);
     members.start(1);
@@ -244,7 +244,7 @@ fn the_log_names_each_cause_of_a_rejected_connection() {
     let sign = |name, edit| authority.sign(name, 2, "friend.example", edit);
     visit(members.port(0), &client(&sign("friend", |_| {}))).unwrap();
     let trusting = |files: Files| Files {
-        ca_file: members.path("ca.pem"),
+        authority: members.path("ca.pem"),
         ..files
     };
     for (files, cause) in [

@@ -101,7 +101,7 @@ impl Members {
             self.flags += &format!(" --{side}cert-file=cert.pem --{side}key-file=key.pem");
             self.flags += &format!(" --{side}trusted-ca-file=ca.pem --{side}client-cert-auth");
         }
-        [self.tls.cert, self.tls.key, self.tls.ca_file] =
+        [self.tls.cert, self.tls.key, self.tls.authority] =
             ["cert.pem", "key.pem", "ca.pem"].map(|name| self.path(name));
         self
     }

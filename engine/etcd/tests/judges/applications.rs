@@ -126,7 +126,7 @@ fn patroni(members: &Members, home: &std::path::Path, number: u16) -> Patroni {
         config["etcd3"]["password"] = json!("word");
     }
     for (key, file) in [
-        ("cacert", &members.tls.ca_file),
+        ("cacert", &members.tls.authority),
         ("cert", &members.tls.cert),
         ("key", &members.tls.key),
     ] {

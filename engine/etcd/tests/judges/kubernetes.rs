@@ -32,7 +32,7 @@ impl Kubernetes {
              --service-account-issuer=tests --service-account-key-file=public.pem \
              --service-account-signing-key-file=sign.pem",
             members.urls(),
-            tls.ca_file,
+            tls.authority,
             tls.cert,
             tls.key
         );
