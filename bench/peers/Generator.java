@@ -6,7 +6,7 @@ import org.HdrHistogram.Histogram;
 
 /**
  * The load generator for systems whose client is written in Java. It paces commits by the same
- * rules as bench/src/pacing.rs.
+ * rules as bench/src/measure/pacing.rs.
  *
  * <p>Each line of standard input describes one run. The response is one line with pairs of a
  * latency in nanoseconds and its count.

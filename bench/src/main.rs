@@ -4,6 +4,9 @@
 //! progress goes to standard error. `report` runs the other subcommands and writes the pages in
 //! `perf-reports`. No code of this crate runs in a node.
 //!
+//! The directories are `measure`, `clients`, `systems`, `commands` and `report`. Each imports only
+//! those before it.
+//!
 //! The modules share these terms:
 //!
 //! - A *floor* is a hardware baseline: the same disk and network work without a protocol.
@@ -15,57 +18,20 @@
 #![forbid(unsafe_code)]
 #![allow(clippy::disallowed_methods)] // a bench reads clocks
 
-mod bare_ring;
-mod commit;
-mod compare;
-mod consumer;
-mod costs;
-mod default_quorum;
-mod deployment;
-mod disturbed;
-mod echo;
-mod etcd_api;
-mod failover;
-mod flame;
-mod floor;
-mod help;
-mod hosts;
-mod key_calls;
-mod key_index;
-mod keys;
-mod kubernetes;
-mod latency;
-mod libraries;
-mod log;
-mod loops;
-mod machine;
-mod meter;
-mod names;
-mod open;
-mod output;
-mod pacing;
-mod plot;
-mod processes;
-mod quorum;
-mod reading;
+mod clients;
+mod commands;
+mod measure;
 mod report;
-mod rivals;
-mod rounds;
-mod scale;
-mod secured;
-mod settings;
-mod site;
-mod snapshot;
-mod soak;
-mod stages;
-mod start;
-mod sweep;
-mod table;
-mod timeline;
-mod volumes;
-mod writes;
+mod systems;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use commands::commit_cost::{costs, echo, loops, stages, writes};
+use commands::comparisons::{compare, etcd_api, keys, kubernetes, libraries, rivals, volumes};
+use commands::help;
+use commands::local_quorum::{disturbed, failover, reading, scale, secured, settings, timeline};
+use commands::own_hosts::{commit, flame, floor, hosts, soak};
+use commands::storage::{key_index, log, open, snapshot, start};
+use measure::{machine, output};
 use std::error::Error;
 use std::process::ExitCode;
 
@@ -202,7 +168,7 @@ enum Command {
     Report(report::Arguments),
     /// One of the three members that `floor` starts
     #[command(hide = true)]
-    FloorMember(floor::MemberArguments),
+    FloorMember(systems::floor::MemberArguments),
     /// The server that `echo` starts
     #[command(hide = true)]
     EchoServer,
@@ -238,7 +204,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Disturbed(arguments) => disturbed::run(&arguments),
         Command::Echo(arguments) => echo::run(&arguments),
-        Command::EchoServer => echo::serve(),
+        Command::EchoServer => systems::echo::serve(),
         Command::Failover(arguments) => failover::run(&arguments),
         Command::Floor(arguments) => floor::run(&arguments),
         Command::KeyIndex(arguments) => key_index::run(&arguments),
@@ -258,7 +224,7 @@ fn run(command: Command) -> Result<(), Box<dyn Error>> {
         Command::Timeline(arguments) => timeline::run(&arguments),
         Command::Volumes(arguments) => volumes::run(&arguments),
         Command::Writes(arguments) => writes::run(&arguments),
-        Command::FloorMember(arguments) => floor::run_member(&arguments),
+        Command::FloorMember(arguments) => systems::floor::run_member(&arguments),
     }
 }
 

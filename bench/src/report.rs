@@ -16,8 +16,8 @@ mod security;
 mod snapshots;
 mod storage;
 
-use crate::quorum::{FLUSH_METHOD, flush_method};
-use crate::table::number;
+use crate::measure::table::number;
+use crate::systems::quorate::{FLUSH_METHOD, flush_method};
 use origin::Origin;
 use serde_json::Value;
 use std::error::Error;

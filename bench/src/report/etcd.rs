@@ -2,8 +2,8 @@
 
 use super::Report;
 use super::origin::{Origin, command, versions};
-use crate::etcd_api::SYSTEMS;
-use crate::table;
+use crate::commands::comparisons::etcd_api::SYSTEMS;
+use crate::measure::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\

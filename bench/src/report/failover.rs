@@ -2,7 +2,7 @@
 
 use super::origin::{Origin, command};
 use super::{Report, list, words};
-use crate::table;
+use crate::measure::table;
 use serde_json::Value;
 use std::error::Error;
 

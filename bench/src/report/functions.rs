@@ -1,7 +1,8 @@
 //! The report on single functions: the micro-benchmarks as a table.
 
-use super::{Report, origin::Origin};
-use crate::table;
+use super::Report;
+use super::origin::Origin;
+use crate::measure::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fs;

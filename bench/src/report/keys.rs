@@ -2,10 +2,11 @@
 
 use super::origin::{Origin, command, versions};
 use super::{Report, list, number, words};
-use crate::keys::{CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE};
-use crate::quorum::flush_method;
-use crate::table;
-use crate::table::median_and_range;
+use crate::commands::comparisons::keys::{
+    CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE,
+};
+use crate::measure::table::{self, median_and_range};
+use crate::systems::quorate::flush_method;
 use serde_json::Value;
 use std::error::Error;
 

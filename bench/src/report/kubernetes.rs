@@ -7,10 +7,10 @@ pub(super) mod parts;
 
 use super::Report;
 use super::origin::{Origin, versions};
-use crate::key_calls::Outcome;
-use crate::kubernetes::arguments::System;
-use crate::kubernetes::figures::Figures;
-use crate::table::{read_rows, write_rows};
+use crate::commands::comparisons::kubernetes::arguments::System;
+use crate::commands::comparisons::kubernetes::figures::Figures;
+use crate::measure::Outcome;
+use crate::measure::table::{read_rows, write_rows};
 use clap::ValueEnum;
 use parts::{Part, SYSTEMS};
 use std::fs;
@@ -68,7 +68,7 @@ fn check_programs(report: &Report<'_>) -> Outcome<()> {
     if !cfg!(feature = "peers") {
         return Err("this report needs a build with `--features peers`".into());
     }
-    crate::processes::peer_file(&report.arguments.peers_dir, "etcd")?;
+    crate::systems::processes::peer_file(&report.arguments.peers_dir, "etcd")?;
     let ours = std::env::current_exe()?.with_file_name("quorate-etcd");
     let advice = "Build it with `cargo build --release -p quorate-etcd`";
     match ours.exists() {

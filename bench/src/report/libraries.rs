@@ -2,8 +2,8 @@
 
 use super::Report;
 use super::origin::{Origin, command};
-use crate::libraries::SYSTEMS;
-use crate::table;
+use crate::commands::comparisons::libraries::SYSTEMS;
+use crate::measure::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\

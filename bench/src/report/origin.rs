@@ -1,7 +1,7 @@
 //! Records the date, machine and software versions of a measurement.
 
 use super::Report;
-use crate::processes::output_of;
+use crate::systems::processes::output_of;
 use quorate_testbed::own_quorate;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
@@ -33,7 +33,7 @@ impl Origin {
             commit: commit().to_owned(),
             others: String::new(),
             flush_method: String::new(),
-            machine: crate::machine::describe(&report.arguments.dir)?,
+            machine: crate::measure::machine::describe(&report.arguments.dir)?,
         })
     }
 

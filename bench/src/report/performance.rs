@@ -18,9 +18,10 @@ mod volumes;
 
 use super::origin::Origin;
 use super::{Report, list, words};
-use crate::commit::{Plan, load};
-use crate::quorum::{Quorum, Setup, flush_method};
-use crate::{flame, table};
+use crate::clients::load;
+use crate::commands::own_hosts::flame;
+use crate::measure::{Plan, table};
+use crate::systems::quorate::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
 use serde_json::{Value, json};
 use std::error::Error;

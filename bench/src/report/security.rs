@@ -1,7 +1,8 @@
 //! The report that compares a TLS listener with a plaintext one.
 
-use super::{Report, list, number, origin::Origin, words};
-use crate::table;
+use super::origin::Origin;
+use super::{Report, list, number, words};
+use crate::measure::table;
 use std::error::Error;
 
 const INTRODUCTION: &str = "\

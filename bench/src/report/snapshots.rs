@@ -1,7 +1,8 @@
 //! The report on snapshot speed, the effect of snapshots on commits, and restart time after a kill.
 
-use super::{Report, list, number, origin::Origin};
-use crate::table;
+use super::origin::Origin;
+use super::{Report, list, number};
+use crate::measure::table;
 use serde_json::Value;
 use std::error::Error;
 

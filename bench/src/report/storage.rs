@@ -1,10 +1,11 @@
 //! The report that compares the storage engine with a bare ring.
 
-use super::{Report, list, number, origin::Origin, words};
-use crate::machine::io_engine;
-use crate::{flame, table};
-use quorate_engine::start::flush_probe;
-use quorate_engine::start::flush_probe::Choice;
+use super::origin::Origin;
+use super::{Report, list, number, words};
+use crate::commands::own_hosts::flame;
+use crate::measure::machine::io_engine;
+use crate::measure::table;
+use quorate_engine::start::flush_probe::{self, Choice};
 use serde_json::Value;
 use std::error::Error;
 use std::time::Duration;

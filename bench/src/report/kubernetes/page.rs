@@ -1,14 +1,13 @@
 //! The text of the report on the load of Kubernetes.
 
 use super::parts::{Part, SYSTEMS};
-use crate::key_calls::Outcome;
-use crate::kubernetes::arguments::{ETCD_SETTINGS, System};
-use crate::kubernetes::figures::{DISK_RATIO, Figures, LATE_MS, shown};
-use crate::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
-use crate::plot::{self, Labels};
+use crate::commands::comparisons::kubernetes::arguments::{ETCD_SETTINGS, System};
+use crate::commands::comparisons::kubernetes::figures::{DISK_RATIO, Figures, LATE_MS, shown};
+use crate::commands::comparisons::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
+use crate::measure::plot::{self, Labels};
+use crate::measure::{Outcome, table};
 use crate::report::Report;
 use crate::report::origin::{Origin, command, paragraphs};
-use crate::table;
 
 const TEMPLATE: &str = include_str!("page.txt");
 

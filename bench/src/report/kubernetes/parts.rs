@@ -1,6 +1,6 @@
 //! The parts of the report on the load of Kubernetes, with their sizes and their time.
 
-use crate::kubernetes::arguments::System;
+use crate::commands::comparisons::kubernetes::arguments::System;
 use clap::ValueEnum;
 
 pub(super) const SYSTEMS: [System; 2] = [System::QuorateEtcd, System::Etcd];

@@ -1,8 +1,8 @@
 //! The report sections that compare Quorate with other systems.
 
 use super::{Figures, Part, Written};
+use crate::measure::table;
 use crate::report::{number, words};
-use crate::table;
 use serde_json::Value;
 use std::fmt::Write as _;
 

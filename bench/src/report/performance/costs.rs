@@ -1,8 +1,8 @@
 //! The report sections for the `costs`, `scale` and `reading` benchmarks.
 
 use super::{Figures, Part, with};
+use crate::measure::table;
 use crate::report::{Report, list, number};
-use crate::table;
 use serde_json::Value;
 use std::error::Error;
 

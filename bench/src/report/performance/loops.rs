@@ -1,8 +1,8 @@
 //! The section about the CPU time of each loop, and the rate that dedicated cores could reach.
 
+use crate::measure::sweep::summary::rounded;
+use crate::measure::table;
 use crate::report::{number, words};
-use crate::sweep::summary::rounded;
-use crate::table;
 use serde_json::Value;
 
 pub(super) const COLUMNS: &[&str] = &[

@@ -1,8 +1,8 @@
 //! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
 
-use crate::plot::{self, Labels, Series, distinct};
+use crate::measure::plot::{self, Labels, Series, distinct};
+use crate::measure::table;
 use crate::report::{Report, number};
-use crate::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt::Write as _;

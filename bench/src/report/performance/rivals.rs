@@ -1,14 +1,16 @@
 //! The front page of the reports and the comparison behind it, from `quorate-bench rivals`.
 
 use super::{Figures, Part, Written};
-use crate::key_calls::Outcome;
-use crate::names::{AERON, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER};
-use crate::plot::distinct;
+use crate::measure::Outcome;
+use crate::measure::names::{
+    AERON, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
+};
+use crate::measure::plot::distinct;
+use crate::measure::sweep::Run;
+use crate::measure::sweep::summary::{Figure, Load, Spread, Summary, Table};
+use crate::measure::table::{self, markdown};
 use crate::report::origin::{self, Origin};
 use crate::report::{Report, number, words};
-use crate::sweep::Run;
-use crate::sweep::summary::{Figure, Load, Spread, Summary, Table};
-use crate::table::{self, markdown};
 use serde_json::Value;
 use std::fs;
 

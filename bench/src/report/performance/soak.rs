@@ -1,10 +1,9 @@
 //! The page about one long run with retention.
 
-use crate::key_calls::Outcome;
-use crate::plot::{self, Labels};
+use crate::measure::plot::{self, Labels};
+use crate::measure::sweep::summary::{Spread, rounded};
+use crate::measure::{Outcome, table};
 use crate::report::Report;
-use crate::sweep::summary::{Spread, rounded};
-use crate::table;
 use serde_json::Value;
 
 pub(super) const COLUMNS: &[&str] = &[

@@ -1,11 +1,11 @@
 //! The page of the performance report.
 
 use super::{Figures, Part, Written, compared, costs, loops};
-use crate::latency::median;
-use crate::names::QUORATE;
-use crate::plot::{self, Labels, distinct};
+use crate::measure::latency::median;
+use crate::measure::names::QUORATE;
+use crate::measure::plot::{self, Labels, distinct};
+use crate::measure::table;
 use crate::report::{Report, number, words};
-use crate::table;
 use serde_json::Value;
 use std::error::Error;
 use std::fmt::Write as _;

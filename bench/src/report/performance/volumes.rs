@@ -1,9 +1,9 @@
 //! The page about modelled volumes, large records and librdkafka's default batching.
 
 use super::{Figures, Part};
-use crate::names::{ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE};
+use crate::measure::names::{ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE};
+use crate::measure::{plot, table};
 use crate::report::{Report, number, words};
-use crate::{plot, table};
 use serde_json::Value;
 use std::error::Error;
 

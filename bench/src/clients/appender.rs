@@ -1,0 +1,139 @@
+//! A closed or open loop through the appender of `quorate-client`, as an application would use it.
+//!
+//! Each connection has a client and an appender of its own. They share a single-threaded runtime,
+//! which runs while `pacing` waits for commits. An appender reports its records in the order of
+//! their pushes, so a queue is enough to tell whose record has been committed.
+
+use crate::measure::pacing::{self, Transport};
+use crate::measure::{Latencies, Outcome, Plan};
+use quorate_client::{Appender, Client, ClientBuilder, Offset};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::os::fd::OwnedFd;
+use std::task::Poll;
+use std::time::Duration;
+use tokio::io::unix::AsyncFd;
+use tokio::runtime::{Builder, Runtime};
+
+const NO_RESULT: &str = "the appender has no result for a record that was pushed";
+
+/// Runs `plan`, and returns the latencies of the records that were due after the warm-up.
+pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let _context = runtime.enter();
+    let value = Vec::from_iter((0..plan.record_size).map(|at| at as u8));
+    let mut connections = Vec::new();
+    for _ in 0..plan.connections.min(plan.clients) {
+        connections.push(runtime.block_on(Connection::open(servers, &value))?);
+    }
+    let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+    // The replacement is unsafe, because it needs a descriptor that stays open. An owned one does.
+    #[allow(deprecated)]
+    let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
+    let mut load = Load {
+        runtime: &runtime,
+        connections,
+        value,
+        due: Vec::new(),
+        timer,
+    };
+    pacing::run(&mut load, plan)
+}
+
+struct Load<'a> {
+    runtime: &'a Runtime,
+    connections: Vec<Connection>,
+    value: Vec<u8>,
+    /// The clients of the plan whose records have not been pushed yet.
+    due: Vec<usize>,
+    /// The pacing timer. Tokio's timers round up to a millisecond, which would count as latency.
+    timer: AsyncFd<OwnedFd>,
+}
+
+impl Transport for Load<'_> {
+    fn send(&mut self, client: usize) -> Outcome<()> {
+        self.due.push(client);
+        Ok(())
+    }
+
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: timeout.try_into()?,
+        };
+        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+        self.runtime.block_on(async {
+            for client in self.due.drain(..) {
+                let index = client % self.connections.len();
+                let connection = &mut self.connections[index];
+                connection.appender.push(&self.value[..]).await?;
+                connection.waiting.push_back(client);
+            }
+            tokio::select! {
+                biased;
+                result = next_commits(&mut self.connections, done) => result?,
+                expired = self.timer.readable() => expired?.clear_ready(),
+            }
+            Ok(())
+        })
+    }
+}
+
+/// Waits until any connection has a commit, and adds the clients of all new commits to `done`.
+async fn next_commits(connections: &mut [Connection], done: &mut Vec<usize>) -> Outcome<()> {
+    let busy = connections
+        .iter_mut()
+        .filter(|connection| !connection.waiting.is_empty());
+    let mut commits = Vec::from_iter(busy.map(|connection| Box::pin(connection.committed())));
+    poll_fn(|cx| {
+        let mut progress = Poll::Pending;
+        for commit in &mut commits {
+            if let Poll::Ready(clients) = commit.as_mut().poll(cx) {
+                done.extend(clients?);
+                progress = Poll::Ready(Ok(()));
+            }
+        }
+        progress
+    })
+    .await
+}
+
+struct Connection {
+    appender: Appender,
+    _client: Client,
+    /// The clients of the plan whose records are in flight, in the order of their pushes.
+    waiting: VecDeque<usize>,
+    /// The offset after the last committed record.
+    end: Offset,
+}
+
+impl Connection {
+    /// Connects and commits one record, so that the load does not wait for a producer id.
+    async fn open(servers: &[String], value: &[u8]) -> Outcome<Self> {
+        let client = ClientBuilder::new(servers.join(",")).connect().await?;
+        let mut appender = client.appender();
+        appender.push(value).await?;
+        let first = appender.committed().await?.ok_or(NO_RESULT)?;
+        Ok(Self {
+            appender,
+            _client: client,
+            waiting: VecDeque::new(),
+            end: first.offsets.end,
+        })
+    }
+
+    /// Waits for the next committed records, and returns their clients.
+    async fn committed(&mut self) -> Outcome<impl Iterator<Item = usize>> {
+        let offsets = self.appender.committed().await?.ok_or(NO_RESULT)?.offsets;
+        let count = usize::try_from(offsets.end.0 - offsets.start.0)?;
+        if offsets.start < self.end || count > self.waiting.len() {
+            return Err(format!("the appender reported the unexpected offsets {offsets:?}").into());
+        }
+        self.end = offsets.end;
+        Ok(self.waiting.drain(..count))
+    }
+}

@@ -1,0 +1,123 @@
+//! A minimal consumer that parses only batch headers, so that it takes little CPU time from the
+//! voters.
+
+use super::TOPIC;
+use quorate_format::{BATCH_HEADER_BYTES, BatchHeader};
+use quorate_raft::Offset;
+use quorate_wire::fetch::{FetchPartition, FetchRequest, FetchTopic};
+use quorate_wire::frame::write_frame;
+use quorate_wire::{ApiKey, RequestHeader, Writer};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::TcpStream;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::time::Duration;
+
+/// The Fetch version used. In this version, the records start at a fixed position in the response.
+const VERSION: i16 = 4;
+/// The byte position of the partition's error code in a response, without the topic's name.
+const ERROR_AT: usize = 26;
+const RECORDS_AT: usize = ERROR_AT + 26;
+
+pub(crate) struct Consumer {
+    stream: BufReader<TcpStream>,
+    fetch_bytes: i32,
+    pub(crate) topic: &'static str,
+    /// The next offset to read.
+    pub(crate) next: Offset,
+    /// The maximum time for which the leader holds a Fetch while it has no new records.
+    pub(crate) wait_ms: i32,
+}
+
+impl Consumer {
+    /// Connects a consumer that starts reading at offset 0.
+    pub(crate) fn connect(address: &str, fetch_bytes: i32) -> io::Result<Self> {
+        let stream = TcpStream::connect(address)?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        let buffer = (fetch_bytes as usize).min(256 << 10);
+        Ok(Self {
+            stream: BufReader::with_capacity(buffer, stream),
+            fetch_bytes,
+            topic: TOPIC,
+            next: Offset(0),
+            wait_ms: 500,
+        })
+    }
+
+    pub(crate) fn socket(&self) -> BorrowedFd<'_> {
+        self.stream.get_ref().as_fd()
+    }
+
+    /// Sends the next Fetch.
+    pub(crate) fn request(&mut self) -> io::Result<()> {
+        let partition = FetchPartition {
+            fetch_offset: self.next,
+            partition_max_bytes: self.fetch_bytes,
+            ..Default::default()
+        };
+        let topic = FetchTopic {
+            topic: self.topic.to_owned(),
+            partitions: vec![partition],
+            ..Default::default()
+        };
+        let request = FetchRequest {
+            max_wait_ms: self.wait_ms,
+            min_bytes: 1,
+            topics: vec![topic],
+            ..Default::default()
+        };
+        let header = RequestHeader {
+            api_key: ApiKey::Fetch.code(),
+            api_version: VERSION,
+            correlation_id: 0,
+            client_id: None,
+        };
+        let mut out = Writer::new();
+        let written = write_frame(&mut out, |out| {
+            header.encode(ApiKey::Fetch, out)?;
+            request.encode(VERSION, out)
+        });
+        written.map_err(io::Error::other)?;
+        self.stream.get_mut().write_all(out.as_bytes())
+    }
+
+    /// Reads a Fetch response and checks that its offsets are contiguous. Returns the size of its
+    /// records in bytes.
+    pub(crate) fn receive(&mut self) -> io::Result<usize> {
+        // Nothing before the error code is needed, so these bytes can stand for the name.
+        self.skip(self.topic.len())?;
+        let mut start = [0; RECORDS_AT];
+        self.stream.read_exact(&mut start)?;
+        let error = i16::from_be_bytes([start[ERROR_AT], start[ERROR_AT + 1]]);
+        if error != 0 {
+            return Err(io::Error::other(format!(
+                "a Fetch failed with error {error}"
+            )));
+        }
+        let [.., a, b, c, d] = start;
+        let (bytes, mut read) = (u32::from_be_bytes([a, b, c, d]) as usize, 0);
+        while read < bytes {
+            let mut header = [0; BATCH_HEADER_BYTES];
+            self.stream.read_exact(&mut header)?;
+            let header = BatchHeader::parse(&header).map_err(io::Error::other)?;
+            if header.base_offset != self.next {
+                return Err(io::Error::other(format!("offset {} is missing", self.next)));
+            }
+            self.skip(header.size - BATCH_HEADER_BYTES)?;
+            (self.next, read) = (header.end_offset(), read + header.size);
+        }
+        Ok(bytes)
+    }
+
+    fn skip(&mut self, mut bytes: usize) -> io::Result<()> {
+        while bytes > 0 {
+            let there = self.stream.fill_buf()?.len().min(bytes);
+            if there == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.stream.consume(there);
+            bytes -= there;
+        }
+        Ok(())
+    }
+}

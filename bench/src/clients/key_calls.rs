@@ -1,0 +1,176 @@
+//! A closed-loop key-value workload in which each client owns one key and verifies every result.
+
+use super::TOPIC;
+use crate::measure::tasks::all;
+use crate::measure::{Latencies, Outcome, Plan};
+use crate::systems::quorate::Quorum;
+use bytes::Bytes;
+use quorate_client::{Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write};
+use std::any::Any;
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
+
+pub(crate) const STALE_STORED: &str = "a put with an outdated condition was not refused";
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Call {
+    Put,
+    ConditionalPut,
+    Get,
+}
+
+type Load = Box<dyn Fn(Call, &Plan) -> Outcome<Latencies>>;
+
+/// A running three-replica store and the function that generates its load.
+pub(crate) struct System {
+    pub(crate) processes: Vec<u32>,
+    pub(crate) run: Load,
+    /// A handle that keeps the replicas running until it is dropped.
+    pub(crate) _nodes: Rc<dyn Any>,
+}
+
+/// A connection to a key-value store. A version is an offset or a revision.
+pub(crate) trait Store: Clone + 'static {
+    /// Writes `value` and returns the key's new version, or `None` if the key is not at the
+    /// `expected` version.
+    async fn store(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        expected: Option<i64>,
+    ) -> Outcome<Option<i64>>;
+
+    /// Returns the version and value of `key`, or `None` if it does not exist.
+    async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>>;
+}
+
+/// Returns a key that this process has not used before.
+pub(crate) fn new_key() -> String {
+    static USED: AtomicU64 = AtomicU64::new(0);
+    format!("key-{:08}", USED.fetch_add(1, Ordering::Relaxed))
+}
+
+/// Returns the key of one client, for a plan that has a prefix.
+pub(crate) fn client_key(prefix: &[u8], number: usize) -> Bytes {
+    [prefix, number.to_string().as_bytes()].concat().into()
+}
+
+/// A client that is the only writer of its key, and therefore knows the key's current version.
+struct Owner<S> {
+    store: S,
+    key: Bytes,
+    value: Bytes,
+    version: i64,
+}
+
+impl<S: Store> Owner<S> {
+    async fn call(&mut self, call: Call) -> Outcome<()> {
+        let Self {
+            store,
+            key,
+            value,
+            version,
+        } = self;
+        if call == Call::Get {
+            return match store.load(key).await? {
+                Some(found) if found.0 == *version && found.1 == *value => Ok(()),
+                _ => Err(format!("a get of {key:?} did not return version {version}").into()),
+            };
+        }
+        let expected = (call == Call::ConditionalPut).then_some(*version);
+        let stored = store.store(key, value, expected).await?;
+        *version = stored
+            .filter(|new| *new > *version)
+            .ok_or_else(|| format!("a put of {key:?} did not replace version {version}"))?;
+        Ok(())
+    }
+
+    /// Checks that the store rejects a put with a stale version. A server that ignored conditions
+    /// would pass all other checks.
+    async fn check_refusal(mut self) -> Outcome<()> {
+        let outdated = Some(self.version);
+        self.call(Call::ConditionalPut).await?;
+        match self.store.store(&self.key, &self.value, outdated).await? {
+            Some(_) => Err(STALE_STORED.into()),
+            None => self.call(Call::Get).await,
+        }
+    }
+}
+
+/// Creates the keys, then runs the plan. The clients share the `stores`.
+pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outcome<Latencies> {
+    let clients = (0..plan.clients).zip(stores.iter().cycle());
+    let owners = clients.map(|(number, store)| Owner {
+        store: store.clone(),
+        key: match plan.key {
+            Some(prefix) => client_key(prefix, number),
+            None => new_key().into(),
+        },
+        value: vec![b'v'; plan.record_size].into(),
+        version: -1,
+    });
+    let created = owners.map(|mut one| async move { one.call(Call::Put).await.map(|()| one) });
+    let owners = all(created).await?;
+    let begin = Instant::now() + plan.warm_up;
+    let end = begin + plan.duration;
+    let latencies = Rc::new(RefCell::new(Latencies::new()));
+    let loops = owners.into_iter().map(|mut owner| {
+        let (latencies, budget) = (Rc::clone(&latencies), plan.budget.clone());
+        async move {
+            let mut start = Instant::now();
+            while start < end && budget.take() {
+                owner.call(call).await?;
+                let now = Instant::now();
+                if start >= begin {
+                    latencies.borrow_mut().record(now - start);
+                }
+                start = now;
+            }
+            Ok(owner)
+        }
+    });
+    let owners = all(loops).await?;
+    if call == Call::ConditionalPut {
+        all(owners.into_iter().map(Owner::check_refusal)).await?;
+    }
+    Ok(latencies.replace(Latencies::new()))
+}
+
+pub(crate) async fn connect(quorum: &Quorum) -> Outcome<Client> {
+    let mut servers = Vec::new();
+    for server in quorum.servers() {
+        let (host, port) = server.split_once(':').ok_or("an address has no port")?;
+        servers.push((host.to_owned(), port.parse()?));
+    }
+    let options = ClientOptions {
+        topic: TOPIC.to_owned(),
+        ..ClientOptions::default()
+    };
+    let builder = Client::builder(&servers, ListenerKind::Client);
+    Ok(builder.options(options).connect().await?)
+}
+
+impl Store for Client {
+    async fn store(
+        &self,
+        key: &Bytes,
+        value: &Bytes,
+        expected: Option<i64>,
+    ) -> Outcome<Option<i64>> {
+        let mut write = Write::put(key, value);
+        if let Some(offset) = expected {
+            write = write.only_if(Condition::Offset(Offset(offset)));
+        }
+        match self.write(&[write]).await {
+            Err(KeyError::ConditionFailed { .. }) => Ok(None),
+            written => Ok(Some(written?.0)),
+        }
+    }
+
+    async fn load(&self, key: &Bytes) -> Outcome<Option<(i64, Bytes)>> {
+        let entry = self.get(key).await?.entry;
+        Ok(entry.map(|entry| (entry.offset.0, entry.value)))
+    }
+}

@@ -1,0 +1,158 @@
+//! Leader discovery with blocking Metadata requests.
+
+use super::session::Topic;
+use quorate_client::blocking_client::BlockingClient;
+use quorate_raft::NodeId;
+use quorate_security::ClientSecurity;
+use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
+use quorate_wire::{ApiRequest, ApiResponse};
+use std::error::Error;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The maximum time to wait for the quorum to elect a leader.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+const WARN_AFTER: Duration = Duration::from_secs(2);
+/// The delay before the servers are asked for the leader again.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// The maximum time to wait for one response.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The connection details of the leader that receives the load.
+pub(crate) struct Leader {
+    pub(crate) id: NodeId,
+    /// The address of the leader's client listener, as `HOST:PORT`.
+    pub(crate) address: String,
+    pub(crate) topic: Topic,
+    /// The TLS and authentication settings for connections to the leader.
+    pub(crate) security: ClientSecurity,
+}
+
+/// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
+pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Error>> {
+    find_with(servers, topic, &ClientSecurity::default())
+}
+
+/// Works like [`find`], with TLS or a login.
+pub(crate) fn find_with(
+    servers: &[String],
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Box<dyn Error>> {
+    for server in servers {
+        split_address(server)?;
+    }
+    let start = Instant::now();
+    let mut has_warned = false;
+    loop {
+        let errors = match ask_all(servers, topic, security) {
+            Ok(leader) => return Ok(leader),
+            Err(errors) => errors.join("; "),
+        };
+        if start.elapsed() >= TIMEOUT {
+            return Err(format!(
+                "no leader found: {errors}. List all voters, and check that most run"
+            )
+            .into());
+        }
+        if start.elapsed() >= WARN_AFTER && !std::mem::replace(&mut has_warned, true) {
+            eprintln!("{errors}. Trying again for up to {TIMEOUT:?}");
+        }
+        thread::sleep(PAUSE);
+    }
+}
+
+/// Asks all servers at once, so that one that hangs causes no delay. Returns the first leader that
+/// any of them names, or else the error of each.
+fn ask_all(
+    servers: &[String],
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Vec<String>> {
+    let (sender, responses) = std::sync::mpsc::channel();
+    for server in servers {
+        let (server, topic) = (server.clone(), topic.to_owned());
+        let (sender, security) = (sender.clone(), security.clone());
+        thread::spawn(move || {
+            let leader = ask(&server, &topic, &security)
+                .and_then(|response| leader_of(&response, &topic, &security));
+            let _ = sender.send(leader.map_err(|error| format!("{server}: {error}")));
+        });
+    }
+    drop(sender);
+    let mut errors = Vec::new();
+    let leader = responses
+        .iter()
+        .find_map(|response| response.map_err(|error| errors.push(error)).ok());
+    leader.ok_or(errors)
+}
+
+/// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
+pub(crate) fn split_address(address: &str) -> Result<(&str, u16), Box<dyn Error>> {
+    let parts = address
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
+    Ok(parts.ok_or_else(|| format!("{address} is no HOST:PORT"))?)
+}
+
+pub(crate) fn connect(
+    server: &str,
+    security: &ClientSecurity,
+) -> Result<BlockingClient, Box<dyn Error>> {
+    let (host, port) = split_address(server)?;
+    let client = BlockingClient::connect(host, port, "quorate-bench", RESPONSE_TIMEOUT, security);
+    Ok(client?)
+}
+
+fn ask(
+    server: &str,
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<MetadataResponse, Box<dyn Error>> {
+    let mut client = connect(server, security)?;
+    let request = MetadataRequest {
+        topics: Some(vec![MetadataTopicRequest {
+            name: Some(topic.to_owned()),
+            ..MetadataTopicRequest::default()
+        }]),
+        ..MetadataRequest::default()
+    };
+    match client.ask(&ApiRequest::from(request))? {
+        ApiResponse::Metadata(response) => Ok(response),
+        _ => Err("the response belongs to another API".into()),
+    }
+}
+
+fn leader_of(
+    response: &MetadataResponse,
+    topic: &str,
+    security: &ClientSecurity,
+) -> Result<Leader, Box<dyn Error>> {
+    let found = response
+        .topics
+        .iter()
+        .find(|found| found.name.as_deref() == Some(topic));
+    let found = found.ok_or("the response does not contain the topic")?;
+    let partition = found.partitions.first();
+    let partition =
+        partition.ok_or_else(|| format!("topic {topic}: error {}", found.error_code))?;
+    let leader = response
+        .brokers
+        .iter()
+        .find(|broker| broker.node_id == partition.leader_id);
+    let leader = leader.ok_or("no leader is known at the moment")?;
+    Ok(Leader {
+        id: leader.node_id,
+        address: match leader.host.contains(':') {
+            true => format!("[{}]:{}", leader.host, leader.port),
+            false => format!("{}:{}", leader.host, leader.port),
+        },
+        topic: Topic {
+            name: topic.to_owned(),
+            id: found.topic_id,
+        },
+        security: security.clone(),
+    })
+}

@@ -1,0 +1,189 @@
+//! A load generator built on librdkafka, used against both Kafka and Quorate.
+
+use super::{CommitOne, TOPIC};
+use crate::measure::pacing::{self, Transport};
+use crate::measure::{Latencies, Plan};
+use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
+use rdkafka::client::{ClientContext, DefaultClientContext};
+use rdkafka::config::ClientConfig;
+use rdkafka::error::KafkaError;
+use rdkafka::message::DeliveryResult;
+use rdkafka::producer::{BaseRecord, ProducerContext, ThreadedProducer};
+use std::error::Error;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The maximum time to keep retrying topic creation while Kafka starts.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The maximum time to wait for one delivery report.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
+
+/// A producer context that sends each record's client and delivery error, if any, to a channel.
+struct Delivered(Sender<(usize, Option<KafkaError>)>);
+
+impl ClientContext for Delivered {}
+
+impl ProducerContext for Delivered {
+    type DeliveryOpaque = usize;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, client: usize) {
+        let error = result.as_ref().err().map(|(error, _)| error.clone());
+        // The receiver is dropped when the run ends.
+        let _ = self.0.send((client, error));
+    }
+}
+
+fn config(servers: &[String]) -> ClientConfig {
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", servers.join(","));
+    config
+}
+
+/// Returns a producer configuration that sends records immediately. `acks` defaults to `all`.
+fn without_linger(servers: &[String]) -> ClientConfig {
+    let mut config = config(servers);
+    config.set("linger.ms", "0");
+    config.set("socket.nagle.disable", "true");
+    config
+}
+
+/// Creates a topic with one partition and three replicas, retrying until the brokers are up.
+/// `flush_messages` overrides the topic's `flush.messages` setting.
+pub(crate) fn create_topic(
+    servers: &[String],
+    name: &str,
+    flush_messages: Option<&str>,
+) -> Result<(), Box<dyn Error>> {
+    let admin: AdminClient<DefaultClientContext> = config(servers).create()?;
+    let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+    let mut topic = NewTopic::new(name, 1, TopicReplication::Fixed(3));
+    if let Some(count) = flush_messages {
+        topic = topic.set("flush.messages", count);
+    }
+    let end = Instant::now() + TIMEOUT;
+    loop {
+        let created = admin.create_topics([&topic], &AdminOptions::new());
+        let problem = match runtime.block_on(created) {
+            Ok(results) => match results.into_iter().next() {
+                Some(Err((_, code))) => code.to_string(),
+                _ => return Ok(()),
+            },
+            Err(error) => error.to_string(),
+        };
+        if Instant::now() > end {
+            return Err(format!("Kafka does not create the topic {name}: {problem}").into());
+        }
+        thread::sleep(Duration::from_millis(500));
+    }
+}
+
+/// Runs `plan` with `linger.ms=0`.
+pub(crate) fn run(
+    servers: &[String],
+    topic: &str,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    // Use the Java client's limit. Without a limit, every record is sent in its own batch as soon
+    // as an earlier record completes.
+    run_with_limit(servers, topic, plan, 5)
+}
+
+/// Works like [`run`], with at most `requests` batches in flight.
+pub(crate) fn run_with_limit(
+    servers: &[String],
+    topic: &str,
+    plan: &Plan,
+    requests: u8,
+) -> Result<Latencies, Box<dyn Error>> {
+    let mut config = without_linger(servers);
+    config.set("max.in.flight", requests.to_string());
+    produce(&config, topic, plan)
+}
+
+/// Runs `plan` as a closed loop with librdkafka's default batching.
+pub(crate) fn batched(
+    servers: &[String],
+    topic: &str,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    // Exclude the initial burst that fills librdkafka's queue.
+    let plan = Plan {
+        warm_up: Duration::from_millis(500),
+        ..plan.clone()
+    };
+    produce(&config(servers), topic, &plan)
+}
+
+fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    let mut load = Load::new(config, topic, plan.record_size)?;
+    // The first record also pays for connecting and leader discovery, so it is not measured.
+    load.commit()?;
+    pacing::run(&mut load, plan)
+}
+
+/// Returns a function that commits one record through librdkafka. `settings` are additional
+/// `KEY=VALUE` client settings.
+pub(crate) fn producer(
+    servers: &[String],
+    settings: &[String],
+) -> Result<CommitOne, Box<dyn Error>> {
+    let mut config = without_linger(servers);
+    for setting in settings {
+        let (key, value) = setting
+            .split_once('=')
+            .ok_or("--client-set needs KEY=VALUE")?;
+        config.set(key, value);
+    }
+    let mut load = Load::new(&config, TOPIC, 256)?;
+    Ok(Box::new(move || load.commit()))
+}
+
+struct Load<'a> {
+    producer: ThreadedProducer<Delivered>,
+    delivered: Receiver<(usize, Option<KafkaError>)>,
+    topic: &'a str,
+    value: Vec<u8>,
+}
+
+impl<'a> Load<'a> {
+    fn new(config: &ClientConfig, topic: &'a str, record_size: usize) -> Result<Self, KafkaError> {
+        let (sender, delivered) = channel();
+        let producer: ThreadedProducer<_> = config.create_with_context(Delivered(sender))?;
+        Ok(Self {
+            producer,
+            delivered,
+            topic,
+            value: vec![b'v'; record_size],
+        })
+    }
+
+    /// Sends one record, and waits for its delivery report.
+    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+        let mut done = Vec::new();
+        self.send(0)?;
+        self.receive(RESPONSE_TIMEOUT, &mut done)?;
+        match done.is_empty() {
+            true => Err(format!("no response for {RESPONSE_TIMEOUT:?}").into()),
+            false => Ok(()),
+        }
+    }
+}
+
+impl Transport for Load<'_> {
+    fn send(&mut self, client: usize) -> Result<(), Box<dyn Error>> {
+        let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, client);
+        let sent = self.producer.send(record.partition(0).payload(&self.value));
+        sent.map_err(|(error, _)| error.into())
+    }
+
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Result<(), Box<dyn Error>> {
+        let first = self.delivered.recv_timeout(timeout);
+        for (client, error) in first.into_iter().chain(self.delivered.try_iter()) {
+            error.map_or(Ok(()), Err)?;
+            done.push(client);
+        }
+        Ok(())
+    }
+}

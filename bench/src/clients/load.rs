@@ -1,0 +1,428 @@
+//! Drives all benchmark clients from one thread, over a few connections on one ring.
+//!
+//! In a closed loop, a client starts its next commit when the previous one completes. In an open
+//! loop, commits are scheduled at a fixed rate, and latency is measured from the scheduled start
+//! even if no client was free then. This avoids coordinated omission: a server that stalls is also
+//! charged for the commits that could not be sent during the stall.
+//!
+//! A load can follow a change of the leader. It then sends its open commits again, and their
+//! latency includes the election.
+
+use super::leader::{Leader, split_address};
+use super::session::{Committed, ResponseError, Session};
+use crate::measure::{Latencies, Plan};
+use bytes::Bytes;
+use quorate_format::{BatchBuilder, NewRecord};
+use quorate_raft::ErrorCode;
+use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
+use quorate_security::Channel;
+use rustix::thread::set_current_timer_slack;
+use std::error::Error;
+use std::io;
+use std::net::{TcpStream, ToSocketAddrs};
+use std::num::NonZeroU64;
+use std::os::fd::OwnedFd;
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+/// The size of each connection's receive buffer.
+const RECEIVE_BYTES: usize = 64 << 10;
+
+/// The maximum time without any I/O completion before the run fails.
+const TIMEOUT: Duration = Duration::from_secs(30);
+/// The silence after which a load that follows elections looks for another leader.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
+
+type FindLeader<'a> = &'a dyn Fn() -> Result<Leader, Box<dyn Error>>;
+
+/// The minimum sleep of an open-loop load. Commits that fall due during the sleep start together,
+/// because at high rates one wake-up per commit would take CPU time from the servers.
+const TICK: Duration = Duration::from_micros(50);
+
+struct Connection {
+    socket: Arc<OwnedFd>,
+    channel: Channel,
+    session: Session,
+    sending: bool,
+    /// The number of bytes of the current output buffer that have been sent.
+    sent: usize,
+}
+
+/// The measurement interval. Only commits that start within it are reported.
+struct Window {
+    start: Instant,
+    end: Instant,
+}
+
+/// The schedule on which an open-loop load starts commits.
+struct Schedule {
+    next: Instant,
+    interval: Duration,
+    /// The clients that have no request in flight.
+    free: Vec<usize>,
+}
+
+struct Load<'a> {
+    plan: &'a Plan,
+    ring: Ring,
+    connections: Vec<Connection>,
+    /// The start time of each client's outstanding request, or `None` if the client is idle.
+    started: Vec<Option<Instant>>,
+    /// The schedule of an open-loop load, or `None` for a closed loop.
+    schedule: Option<Schedule>,
+    window: Window,
+    /// The callback for each commit, including those of the warm-up.
+    on_commit: &'a mut dyn FnMut(Commit),
+    last_commit: Instant,
+}
+
+/// The offset and timing of one commit, as observed by the client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Commit {
+    pub(crate) base_offset: i64,
+    /// The time at which the commit started, or was scheduled to start in an open loop.
+    pub(crate) start: Instant,
+    pub(crate) latency: Duration,
+    /// Whether the commit started within the measurement interval, and not in the warm-up.
+    pub(crate) is_measured: bool,
+}
+
+/// Runs `plan` against the leader and returns the latencies of the commits started after the
+/// warm-up.
+pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    Ok(latencies_of(&commits(leader, plan)?))
+}
+
+fn latencies_of(commits: &[Commit]) -> Latencies {
+    let mut latencies = Latencies::new();
+    for commit in commits {
+        latencies.record(commit.latency);
+    }
+    latencies
+}
+
+/// Works like [`run`], but calls `find` again whenever the leader is lost.
+pub(crate) fn run_through_elections(
+    find: FindLeader<'_>,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    let mut commits = Vec::new();
+    stream(find, plan, &mut |commit| commits.push(commit))?;
+    check_unique_offsets(&mut commits)?;
+    commits.retain(|commit| commit.is_measured);
+    Ok(latencies_of(&commits))
+}
+
+/// Runs `plan` through any elections, and reports each commit, including those of the warm-up.
+pub(crate) fn stream(
+    find: FindLeader<'_>,
+    plan: &Plan,
+    on_commit: &mut dyn FnMut(Commit),
+) -> Result<(), Box<dyn Error>> {
+    let mut leader = find()?;
+    let mut load = Load::new(plan, on_commit)?;
+    let mut reported_at = None;
+    loop {
+        match load.run(&leader, LEADER_TIMEOUT) {
+            Err(error) if is_leader_lost(&*error) && load.last_commit.elapsed() < TIMEOUT => {
+                if reported_at.replace(load.last_commit) != Some(load.last_commit) {
+                    eprintln!("{}: {error}. Looking for the leader again", leader.address);
+                }
+            }
+            outcome => return Ok(outcome.map_err(|error| format!("{}: {error}", leader.address))?),
+        }
+        // A new ring drops the completions of the old connections.
+        load.ring = new_ring()?;
+        std::thread::sleep(RECONNECT_PAUSE);
+        leader = find()?;
+    }
+}
+
+fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
+    const CODES: [ErrorCode; 4] = [
+        ErrorCode::NOT_LEADER_OR_FOLLOWER,
+        ErrorCode::LEADER_NOT_AVAILABLE,
+        ErrorCode::NOT_ENOUGH_REPLICAS,
+        ErrorCode::REQUEST_TIMED_OUT,
+    ];
+    match error.downcast_ref() {
+        Some(ResponseError::Refused(code)) => CODES.contains(code),
+        _ => error.is::<io::Error>(),
+    }
+}
+
+fn new_ring() -> Result<Ring, Box<dyn Error>> {
+    Ok(Ring::new(&RingConfig {
+        entries: 64,
+        ..RingConfig::available()
+    })?)
+}
+
+/// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
+/// offset.
+pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<dyn Error>> {
+    let mut commits = Vec::new();
+    Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
+    check_unique_offsets(&mut commits)?;
+    commits.retain(|commit| commit.is_measured);
+    Ok(commits)
+}
+
+/// Builds a batch of one record whose value has `record_size` bytes.
+pub(crate) fn batch(record_size: usize) -> Result<Vec<u8>, Box<dyn Error>> {
+    batch_with(None, record_size)
+}
+
+pub(crate) fn batch_with(
+    key: Option<&[u8]>,
+    record_size: usize,
+) -> Result<Vec<u8>, Box<dyn Error>> {
+    let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
+    let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
+    let mut builder = BatchBuilder::produced();
+    builder.push(NewRecord {
+        key,
+        ..NewRecord::value(now, &value)
+    });
+    Ok(builder.build())
+}
+
+fn connect(leader: &Leader, batch: &Bytes) -> Result<Connection, Box<dyn Error>> {
+    let (host, port) = split_address(&leader.address)?;
+    let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in (host, port).to_socket_addrs()? {
+        stream =
+            stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, LEADER_TIMEOUT));
+    }
+    let stream = stream?;
+    stream.set_nodelay(true)?;
+    let session = Session::new(&leader.topic, batch.clone()).with_login(&leader.security);
+    let channel = leader.security.channel(host);
+    Ok(Connection {
+        socket: Arc::new(stream.into()),
+        channel: channel?,
+        session,
+        sending: false,
+        sent: 0,
+    })
+}
+
+/// Sorts `commits` by offset, and returns an error if two of them have the same offset.
+fn check_unique_offsets(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
+    commits.sort_unstable_by_key(|commit| commit.base_offset);
+    let mut pairs = commits.windows(2);
+    match pairs.find(|pair| pair[0].base_offset == pair[1].base_offset) {
+        Some(pair) => Err(format!("two commits got offset {}", pair[0].base_offset).into()),
+        None => Ok(()),
+    }
+}
+
+impl<'a> Load<'a> {
+    fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Result<Self, Box<dyn Error>> {
+        // The default timer slack would start scheduled commits up to 50 us late.
+        set_current_timer_slack(NonZeroU64::new(1))?;
+        let ring = new_ring()?;
+        let now = Instant::now();
+        let start = now + plan.warm_up;
+        Ok(Load {
+            plan,
+            ring,
+            connections: Vec::new(),
+            started: vec![None; plan.clients],
+            schedule: plan.rate.map(|_| Schedule {
+                next: now,
+                interval: plan.interval(),
+                free: Vec::new(),
+            }),
+            window: Window {
+                start,
+                end: start + plan.duration,
+            },
+            on_commit,
+            last_commit: now,
+        })
+    }
+
+    /// Connects to `leader`, and runs the rest of the plan unless it is silent for `silence_max`.
+    fn run(&mut self, leader: &Leader, silence_max: Duration) -> Result<(), Box<dyn Error>> {
+        let Plan {
+            key,
+            record_size,
+            clients,
+            connections,
+            spin,
+            ..
+        } = *self.plan;
+        let batch = Bytes::from(batch_with(key, record_size)?);
+        let connections = (0..clients.min(connections)).map(|_| connect(leader, &batch));
+        self.connections = connections.collect::<Result<_, _>>()?;
+        // Each client becomes free again when its new connection is ready.
+        if let Some(schedule) = &mut self.schedule {
+            schedule.free.clear();
+        }
+        for index in 0..self.connections.len() {
+            self.receive(index, Vec::with_capacity(RECEIVE_BYTES));
+            self.send(index);
+        }
+        let mut done = Vec::new();
+        let mut last_sign = Instant::now();
+        while !self.is_over() {
+            let timeout = Some(self.begin_due()?.min(silence_max / 30));
+            let wait = match spin.is_zero() {
+                true => Wait::Until { timeout },
+                false => Wait::Spin {
+                    for_: spin,
+                    timeout,
+                },
+            };
+            self.ring.turn(wait, &mut done)?;
+            let now = Instant::now();
+            if !done.is_empty() {
+                last_sign = now;
+            } else if now - last_sign >= silence_max + self.plan.interval() {
+                return Err(io::Error::other(format!("no response for {silence_max:?}")).into());
+            }
+            for completion in done.drain(..) {
+                self.on_completion(completion, now)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the measurement interval has ended and every request has received its
+    /// response.
+    fn is_over(&self) -> bool {
+        let schedule = self.schedule.as_ref();
+        let next = schedule.map_or_else(Instant::now, |schedule| schedule.next);
+        let has_ended = next >= self.window.end || self.plan.budget.has_run_out();
+        has_ended && self.started.iter().all(Option::is_none)
+    }
+
+    /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
+    fn begin_due(&mut self) -> Result<Duration, Box<dyn Error>> {
+        let mut idle = TIMEOUT;
+        while let Some(schedule) = &mut self.schedule
+            && schedule.next < self.window.end
+            && !self.plan.budget.has_run_out()
+            && let Some(&client) = schedule.free.last()
+        {
+            let (due, now) = (schedule.next, Instant::now());
+            if due > now {
+                idle = TICK.max(due - now);
+                break;
+            }
+            schedule.next += schedule.interval;
+            schedule.free.pop();
+            self.produce(client, due)?;
+        }
+        if self.schedule.is_some() {
+            (0..self.connections.len()).for_each(|index| self.send(index));
+        }
+        Ok(idle)
+    }
+
+    fn receive(&mut self, index: usize, buf: Vec<u8>) {
+        self.ring
+            .recv(&self.connections[index].socket, buf, index as u64);
+    }
+
+    /// Sends the pending output of connection `index`, unless a send is already in flight.
+    fn send(&mut self, index: usize) {
+        let connection = &mut self.connections[index];
+        if connection.sending {
+            return;
+        }
+        if let Some(output) = connection.channel.take_output(&mut connection.session) {
+            connection.sending = true;
+            connection.sent = 0;
+            self.ring
+                .send_quietly(&connection.socket, output, index as u64);
+        }
+    }
+
+    fn on_completion(&mut self, done: Completion, now: Instant) -> Result<(), Box<dyn Error>> {
+        let index = done.user as usize;
+        match done.kind {
+            CompletionKind::Received { mut buf, result } => {
+                if result? == 0 {
+                    return Err(io::Error::other("the server closed the connection").into());
+                }
+                self.on_bytes(index, &buf, now)?;
+                buf.clear();
+                self.receive(index, buf);
+            }
+            CompletionKind::Sent { buf, result } => {
+                let connection = &mut self.connections[index];
+                connection.sent += result?;
+                if connection.sent < buf.len() {
+                    let (socket, from) = (&connection.socket, connection.sent);
+                    self.ring.send(socket, buf, from, index as u64);
+                    return Ok(());
+                }
+                connection.sending = false;
+                connection.channel.recycle(buf, &mut connection.session);
+            }
+            other => panic!("never asked for: {other:?}"),
+        }
+        self.send(index);
+        Ok(())
+    }
+
+    fn on_bytes(&mut self, index: usize, bytes: &[u8], now: Instant) -> Result<(), Box<dyn Error>> {
+        let was_ready = self.connections[index].session.is_ready();
+        let connection = &mut self.connections[index];
+        connection
+            .channel
+            .received(bytes, &mut connection.session)?;
+        while let Some(committed) = self.connections[index].session.next_committed()? {
+            self.on_committed(committed, now)?;
+        }
+        if !was_ready && self.connections[index].session.is_ready() {
+            let first_of_each = index..self.started.len();
+            for client in first_of_each.step_by(self.connections.len()) {
+                match self.started[client] {
+                    Some(start) => self.produce(client, start)?,
+                    None => self.on_client_idle(client, now)?,
+                }
+            }
+            // Neighbouring clients have different connections, so concurrent commits spread out.
+            if let Some(schedule) = &mut self.schedule {
+                schedule.free.sort_unstable();
+            }
+        }
+        Ok(())
+    }
+
+    fn on_committed(&mut self, done: Committed, now: Instant) -> Result<(), Box<dyn Error>> {
+        let start = self.started.get_mut(done.client).and_then(Option::take);
+        let start = start.ok_or("a response for a client without a pending request")?;
+        self.last_commit = now;
+        (self.on_commit)(Commit {
+            base_offset: done.base_offset,
+            start,
+            latency: now - start,
+            is_measured: (self.window.start..self.window.end).contains(&start),
+        });
+        self.on_client_idle(done.client, now)
+    }
+
+    /// Starts an idle client's next commit (closed loop), or returns the client to the free list
+    /// (open loop).
+    fn on_client_idle(&mut self, client: usize, now: Instant) -> Result<(), Box<dyn Error>> {
+        match &mut self.schedule {
+            Some(schedule) => schedule.free.push(client),
+            None if now < self.window.end && self.plan.budget.take() => {
+                self.produce(client, Instant::now())?
+            }
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn produce(&mut self, client: usize, start: Instant) -> Result<(), Box<dyn Error>> {
+        let index = client % self.connections.len();
+        self.started[client] = Some(start);
+        self.connections[index].session.produce(client)
+    }
+}

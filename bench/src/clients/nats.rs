@@ -1,0 +1,218 @@
+//! A minimal client for NATS JetStream.
+
+use crate::measure::pacing::{self, Transport};
+use crate::measure::{Latencies, Outcome, Plan};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use serde_json::Value;
+use std::io::{BufRead, BufReader, BufWriter, Write};
+use std::net::TcpStream;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The client ports of the servers. Each server is named after its port.
+pub(crate) const PORTS: [u16; 3] = [32_422, 32_423, 32_424];
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+pub(crate) struct Stream {
+    pub(crate) name: &'static str,
+    pub(crate) config: &'static str,
+}
+
+pub(crate) const LOG: Stream = Stream {
+    name: "log",
+    config: r#"{"name":"log","subjects":["log"],"storage":"file","num_replicas":3}"#,
+};
+
+/// Returns the client port of the stream's leader, creating the stream if necessary.
+pub(crate) fn leader_port(stream: &Stream) -> Outcome<u16> {
+    let create = || -> Outcome<u16> {
+        let mut connection = Connection::open(PORTS[0], Duration::from_secs(2))?;
+        let subject = format!("$JS.API.STREAM.CREATE.{}", stream.name);
+        connection.publish(&subject, 0, stream.config.as_bytes())?;
+        let info: Value = serde_json::from_str(&connection.wait_for_reply()?.1)?;
+        let name = info["cluster"]["leader"].as_str();
+        Ok(name
+            .ok_or_else(|| format!("NATS has no leader: {info}"))?
+            .parse()?)
+    };
+    let end = Instant::now() + TIMEOUT;
+    loop {
+        match create() {
+            Err(_) if Instant::now() < end => thread::sleep(Duration::from_millis(200)),
+            found => return found,
+        }
+    }
+}
+
+pub(crate) struct Connection {
+    input: BufReader<TcpStream>,
+    output: BufWriter<TcpStream>,
+    /// The subject prefix on which this connection receives replies.
+    inbox: String,
+}
+
+impl Connection {
+    fn open(port: u16, timeout: Duration) -> Outcome<Self> {
+        let stream = TcpStream::connect(("127.0.0.1", port))?;
+        stream.set_nodelay(true)?;
+        stream.set_read_timeout(Some(timeout))?;
+        let inbox = format!("inbox{}", stream.local_addr()?.port());
+        let mut output = BufWriter::with_capacity(64 << 10, stream.try_clone()?);
+        write!(
+            output,
+            "CONNECT {{\"verbose\":false,\"headers\":true}}\r\nSUB {inbox}.* 1\r\n"
+        )?;
+        Ok(Self {
+            input: BufReader::new(stream),
+            output,
+            inbox,
+        })
+    }
+
+    fn publish(&mut self, subject: &str, client: usize, value: &[u8]) -> Outcome<()> {
+        write!(
+            self.output,
+            "PUB {subject} {}.{client} {}\r\n",
+            self.inbox,
+            value.len()
+        )?;
+        self.output.write_all(value)?;
+        Ok(self.output.write_all(b"\r\n")?)
+    }
+
+    pub(crate) fn publish_with(
+        &mut self,
+        headers: &str,
+        subject: &str,
+        client: usize,
+        value: &[u8],
+    ) -> Outcome<()> {
+        write!(
+            self.output,
+            "HPUB {subject} {}.{client} {} {}\r\n{headers}",
+            self.inbox,
+            headers.len(),
+            headers.len() + value.len()
+        )?;
+        self.output.write_all(value)?;
+        Ok(self.output.write_all(b"\r\n")?)
+    }
+
+    pub(crate) fn wait_for_reply(&mut self) -> Outcome<(usize, String)> {
+        loop {
+            self.output.flush()?;
+            if let Some(reply) = self.next_reply()? {
+                return Ok(reply);
+            }
+        }
+    }
+
+    fn line(&mut self) -> Outcome<String> {
+        let mut line = String::new();
+        match self.input.read_line(&mut line)? {
+            0 => Err("NATS closed the connection".into()),
+            _ => Ok(line),
+        }
+    }
+
+    /// Reads one protocol message. If it is a reply, returns the client index and the payload.
+    fn next_reply(&mut self) -> Outcome<Option<(usize, String)>> {
+        let line = self.line()?;
+        let mut words = line.trim_end().split([' ', '.']);
+        match (words.next(), words.nth(1)) {
+            (Some("MSG"), Some(client)) => return Ok(Some((client.parse()?, self.line()?))),
+            (Some("PING"), _) => self.output.write_all(b"PONG\r\n")?,
+            (Some("-ERR"), _) => return Err(line.into()),
+            _ => {}
+        }
+        Ok(None)
+    }
+}
+
+/// A workload that defines what each client publishes.
+pub(crate) trait Messages {
+    fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()>;
+
+    fn on_ack(&mut self, _client: usize, _text: &str) -> Outcome<()> {
+        Ok(())
+    }
+}
+
+/// A workload that repeatedly appends one value to [`LOG`].
+struct Appends(Vec<u8>);
+
+impl Messages for Appends {
+    fn send(&self, connection: &mut Connection, client: usize) -> Outcome<()> {
+        connection.publish("log", client, &self.0)
+    }
+}
+
+/// Runs an append load against the leader of [`LOG`].
+pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
+    let mut appends = Appends(vec![b'v'; plan.record_size]);
+    publish(&mut connect_to_leader(&LOG, plan)?, plan, &mut appends)
+}
+
+pub(crate) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
+    let (port, count) = (leader_port(stream)?, plan.clients.min(plan.connections));
+    (0..count)
+        .map(|_| Connection::open(port, TIMEOUT))
+        .collect()
+}
+
+pub(crate) fn publish(
+    connections: &mut [Connection],
+    plan: &Plan,
+    messages: &mut impl Messages,
+) -> Outcome<Latencies> {
+    pacing::run(
+        &mut Publisher {
+            connections,
+            messages,
+        },
+        plan,
+    )
+}
+
+struct Publisher<'a, M> {
+    connections: &'a mut [Connection],
+    messages: &'a mut M,
+}
+
+impl<M: Messages> Transport for Publisher<'_, M> {
+    fn send(&mut self, client: usize) -> Outcome<()> {
+        let index = client % self.connections.len();
+        self.messages.send(&mut self.connections[index], client)
+    }
+
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
+        self.connections
+            .iter_mut()
+            .try_for_each(|one| one.output.flush())?;
+        let mut sockets: Vec<_> = self
+            .connections
+            .iter()
+            .map(|one| PollFd::new(one.input.get_ref(), PollFlags::IN))
+            .collect();
+        poll(&mut sockets, Some(&Timespec::try_from(timeout)?))?;
+        let ready: Vec<_> = sockets
+            .iter()
+            .map(|one| !one.revents().is_empty())
+            .collect();
+        for (connection, mut has_more) in self.connections.iter_mut().zip(ready) {
+            while has_more {
+                let reply = connection.next_reply()?;
+                has_more = !connection.input.buffer().is_empty();
+                let Some((client, text)) = reply else {
+                    continue;
+                };
+                if text.contains("error") || !text.contains("seq") {
+                    return Err(format!("NATS refused a record: {text}").into());
+                }
+                self.messages.on_ack(client, &text)?;
+                done.push(client);
+            }
+        }
+        Ok(())
+    }
+}

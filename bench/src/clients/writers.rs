@@ -1,0 +1,214 @@
+//! One continuously producing client per voter, used to detect when a new leader starts to commit.
+
+use super::load::batch;
+use super::session::{ResponseError, Session, Topic};
+use super::{TOPIC, leader};
+use bytes::Bytes;
+use quorate_raft::ErrorCode;
+use quorate_security::Speaker;
+use std::error::Error;
+use std::io::{ErrorKind, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The delay between a client's requests, which leaves CPU time for the election.
+const PAUSE: Duration = Duration::from_millis(1);
+
+/// The maximum time to wait for an expected commit.
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// An acknowledged commit, as observed by the client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Commit {
+    /// The ID of the leader that acknowledged the commit.
+    pub(crate) voter: i32,
+    pub(crate) base_offset: i64,
+    /// The time at which the request was sent.
+    pub(crate) start: Instant,
+    /// The time at which the response arrived.
+    pub(crate) at: Instant,
+}
+
+/// A change of leader, as observed by the clients.
+pub(crate) struct Change {
+    /// The time of the new leader's first commit.
+    pub(crate) at: Instant,
+    /// The time of the old leader's last commit, or the start of the observation if it made none.
+    pub(crate) last_before: Instant,
+}
+
+/// A handle to the client threads, which stop when it is dropped.
+pub(crate) struct Writers {
+    commits: Receiver<Commit>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Writers {
+    /// Starts a client thread for each `(id, address)` in `voters`, producing values of
+    /// `record_size` bytes.
+    pub(crate) fn start(
+        voters: &[(i32, String)],
+        record_size: usize,
+    ) -> Result<Writers, Box<dyn Error>> {
+        let addresses: Vec<String> = voters.iter().map(|(_, address)| address.clone()).collect();
+        let topic = leader::find(&addresses, TOPIC)?.topic;
+        let batch = Bytes::from(batch(record_size)?);
+        let (out, commits) = channel();
+        let stop = Arc::new(AtomicBool::new(false));
+        for (voter, address) in voters.iter().cloned() {
+            let writer = Writer {
+                voter,
+                address,
+                topic: topic.clone(),
+                batch: batch.clone(),
+                commits: out.clone(),
+                stop: Arc::clone(&stop),
+            };
+            thread::spawn(move || writer.run());
+        }
+        Ok(Writers { commits, stop })
+    }
+
+    /// Blocks until `voter` acknowledges a new commit.
+    pub(crate) fn wait_for_commit_of(&mut self, voter: i32) -> Result<(), Box<dyn Error>> {
+        let now = Instant::now();
+        self.next_commit(|commit| commit.voter == voter && commit.at > now)?;
+        Ok(())
+    }
+
+    /// Waits for the first commit after `start` that is acknowledged by a voter other than
+    /// `leader`.
+    pub(crate) fn next_change_from(
+        &mut self,
+        leader: i32,
+        start: Instant,
+    ) -> Result<Change, Box<dyn Error>> {
+        let mut last_before = start;
+        loop {
+            let commit = self.next_commit(|commit| commit.at > start)?;
+            if commit.voter != leader {
+                return Ok(Change {
+                    at: commit.at,
+                    last_before,
+                });
+            }
+            last_before = commit.at;
+        }
+    }
+
+    /// Removes and returns all queued commits, without blocking.
+    pub(crate) fn drain(&self) -> Vec<Commit> {
+        self.commits.try_iter().collect()
+    }
+
+    fn next_commit(
+        &mut self,
+        is_meant: impl Fn(&Commit) -> bool,
+    ) -> Result<Commit, Box<dyn Error>> {
+        let end = Instant::now() + TIMEOUT;
+        loop {
+            let left = end.saturating_duration_since(Instant::now());
+            let commit = self.commits.recv_timeout(left);
+            let commit = commit.map_err(|_| format!("no matching commit within {TIMEOUT:?}"))?;
+            if is_meant(&commit) {
+                return Ok(commit);
+            }
+        }
+    }
+}
+
+impl Drop for Writers {
+    fn drop(&mut self) {
+        self.stop.store(true, Ordering::Release);
+    }
+}
+
+struct Writer {
+    voter: i32,
+    address: String,
+    topic: Topic,
+    batch: Bytes,
+    commits: Sender<Commit>,
+    stop: Arc<AtomicBool>,
+}
+
+impl Writer {
+    /// Produces records until stopped, reconnecting whenever the connection fails.
+    fn run(&self) {
+        while !self.stop.load(Ordering::Acquire) {
+            // Every error is handled by reconnecting.
+            let _ = self.write_until_it_breaks();
+            thread::sleep(PAUSE);
+        }
+    }
+
+    fn write_until_it_breaks(&self) -> Result<(), Box<dyn Error>> {
+        let mut session = Session::new(&self.topic, self.batch.clone());
+        let mut stream = open(&self.address, &mut session)?;
+        while !self.stop.load(Ordering::Acquire) {
+            let start = Instant::now();
+            session.produce(0)?;
+            if let Some(base_offset) = committed(&mut stream, &mut session)? {
+                self.commits.send(Commit {
+                    voter: self.voter,
+                    base_offset,
+                    start,
+                    at: Instant::now(),
+                })?;
+            }
+            thread::sleep(PAUSE);
+        }
+        Ok(())
+    }
+}
+
+/// Connects, and waits until the session is ready.
+pub(crate) fn open(address: &str, session: &mut Session) -> Result<TcpStream, Box<dyn Error>> {
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    while session.next_committed()?.is_none() && !session.is_ready() {
+        exchange(&mut stream, session)?;
+    }
+    Ok(stream)
+}
+
+/// Waits for a Produce response and returns its base offset, or `None` if the server is not the
+/// leader.
+pub(crate) fn committed(
+    stream: &mut TcpStream,
+    session: &mut Session,
+) -> Result<Option<i64>, Box<dyn Error>> {
+    loop {
+        match session.next_committed() {
+            Ok(Some(committed)) => return Ok(Some(committed.base_offset)),
+            Ok(None) => exchange(stream, session)?,
+            Err(error) => {
+                let refusal = error.downcast::<ResponseError>()?;
+                return match *refusal {
+                    ResponseError::Refused(ErrorCode::NOT_LEADER_OR_FOLLOWER) => Ok(None),
+                    other => Err(other.into()),
+                };
+            }
+        }
+    }
+}
+
+/// Writes any pending output to `stream`, then blocks for one read.
+fn exchange(stream: &mut TcpStream, session: &mut Session) -> Result<(), Box<dyn Error>> {
+    if let Some(output) = session.take_output() {
+        stream.write_all(&output)?;
+        session.recycle(output);
+    }
+    let mut input = [0; 4096];
+    match stream.read(&mut input)? {
+        0 => Err(std::io::Error::from(ErrorKind::UnexpectedEof).into()),
+        count => {
+            session.received(&input[..count]);
+            Ok(())
+        }
+    }
+}

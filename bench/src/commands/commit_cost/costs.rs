@@ -1,0 +1,290 @@
+//! The `costs` benchmark, which counts the work of the raft threads per commit. Counts vary less
+//! between runs than latencies do.
+//!
+//! System calls, context switches and CPU time come from an ordinary run. Instructions and
+//! allocations come from a second run under callgrind, because virtual machines often have no
+//! hardware counters.
+
+mod driver;
+
+use crate::clients::load;
+use crate::measure::meter::number_after;
+use crate::measure::{Plan, output};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use driver::Load;
+use quorate_testbed::own_quorate;
+use rustix::process::{Pid, Signal, kill_process};
+use serde::Serialize;
+use std::error::Error;
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{self, Path, PathBuf};
+use std::process::{Command, Stdio};
+
+/// A shell script that runs a node under callgrind. It expects a symlink named `program` in its own
+/// directory.
+const WRAPPER: &str = r#"#!/bin/sh
+cd "$(dirname "$0")"
+[ "$1" = server ] || exec ./program "$@"
+exec valgrind -q --tool=callgrind --separate-threads=yes --compress-strings=no --fair-sched=yes \
+  --callgrind-out-file=%p ./program "$@"
+"#;
+
+/// Node settings that keep the counts stable under callgrind or on a busy machine, where expiring
+/// timers would add work to each commit.
+const SLOW_SETTINGS: [&str; 6] = [
+    "quorate.cores=fused",
+    "log.flush.method=parallel",
+    "fetch.hw.linger.ms=400",
+    "fetch.pipeline.depth=1",
+    "commit.slow.ms=0",
+    "metadata.log.segment.bytes=8388608",
+];
+
+const ALLOCATORS: [&str; 4] = ["malloc", "calloc", "realloc", "posix_memalign"];
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Duration of each of both runs
+    #[arg(long, default_value_t = 3.0)]
+    seconds: f64,
+    /// Keep the profiles in this directory, for callgrind_annotate
+    #[arg(long, value_name = "DIRECTORY")]
+    profiles: Option<PathBuf>,
+    /// Consumers that wait at the end of the log. Each of them gets each commit alone
+    #[arg(long, default_value_t = 0)]
+    consumers: usize,
+    /// Requests that the client sends at once
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=256))]
+    in_flight: u16,
+    /// Additional setting for the voters. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The average cost of one commit on the leader or a follower.
+#[derive(Serialize)]
+struct Row {
+    role: &'static str,
+    /// The number of `io_uring_enter` calls per commit.
+    calls: f64,
+    /// The number of system calls per commit across all threads, or `None` if strace is
+    /// unavailable.
+    all_calls: Option<f64>,
+    switches: f64,
+    cpu_us: f64,
+    /// The number of user-space instructions per commit.
+    instructions: Option<f64>,
+    allocations: Option<f64>,
+    /// The allocations that one more commit adds. `allocations` also includes those of timers,
+    /// whose number per commit rises on a slow machine.
+    marginal_allocations: Option<f64>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let settings = &[&SLOW_SETTINGS.map(str::to_owned)[..], &arguments.set].concat();
+    let setup = Setup {
+        settings,
+        ..arguments.home.setup()
+    };
+    let mut rows = count(&setup, arguments)?;
+    if valgrind_version() >= Some((3, 27)) {
+        let own = setup
+            .parent
+            .join(format!("quorate-bench-{}-profiles", std::process::id()));
+        let dir = path::absolute(arguments.profiles.as_ref().unwrap_or(&own))?;
+        let profiled = profile(&setup, arguments, &dir, &mut rows);
+        let _ = fs::remove_dir_all(own);
+        profiled?;
+    } else {
+        eprintln!("instructions and allocations are not counted. Install valgrind 3.27 or later");
+    }
+    for row in &rows {
+        let known =
+            |count: Option<f64>| count.map_or("-".to_owned(), |count| format!("{count:.1}"));
+        let (instructions, allocations) = (known(row.instructions), known(row.allocations));
+        let all_calls = known(row.all_calls);
+        let Row {
+            role,
+            calls,
+            switches,
+            cpu_us,
+            ..
+        } = row;
+        output::print_line(
+            arguments.json,
+            format!(
+                "{role:8}: {calls:.2} calls ({all_calls} of all threads), {switches:.2} switches, \
+                 {cpu_us:.0} us of CPU, \
+             {allocations} allocations, {instructions} instructions"
+            ),
+        );
+    }
+    output::finish(arguments.json, &rows)
+}
+
+/// Returns the installed valgrind's major and minor version. Old versions such as 3.19 are
+/// unusable, because they block all threads while one waits on io_uring.
+fn valgrind_version() -> Option<(u32, u32)> {
+    let output = Command::new("valgrind").arg("--version").output().ok()?;
+    let text = String::from_utf8(output.stdout).ok()?;
+    let mut numbers = text.split(['-', '.']).flat_map(str::parse);
+    numbers.next().zip(numbers.next())
+}
+
+/// Starts and warms up a quorum. Returns it with the IDs of the leader and one follower.
+fn start(setup: &Setup<'_>) -> Result<(Quorum, [i32; 2]), Box<dyn Error>> {
+    let quorum = Quorum::start(setup)?;
+    let leader = quorum.wait_until_quiet()?;
+    load::run(&quorum.leader()?, &Plan::one_client(0.5))?;
+    Ok((quorum, [leader, leader % 3 + 1]))
+}
+
+fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn Error>> {
+    let (quorum, ids) = start(setup)?;
+    let mut load = Load::new(&quorum, arguments)?;
+    let before = ids.map(|id| counters(&quorum, id));
+    let commits = load.run()?;
+    let roles = ["leader", "follower"].into_iter().zip(ids).zip(before);
+    let rows = roles.map(|((role, id), before)| {
+        let (before, after) = (before?, counters(&quorum, id)?);
+        let [calls, switches, cpu_us] = [0, 1, 2].map(|at| (after[at] - before[at]) / commits);
+        Ok(Row {
+            role,
+            calls,
+            switches,
+            cpu_us,
+            all_calls: None,
+            instructions: None,
+            allocations: None,
+            marginal_allocations: None,
+        })
+    });
+    let mut rows = rows.collect::<Result<Vec<_>, Box<dyn Error>>>()?;
+    for (row, id) in rows.iter_mut().zip(ids) {
+        row.all_calls = all_calls(quorum.process(id)?, &mut load);
+    }
+    Ok(rows)
+}
+
+/// Runs `load` under strace and returns the system calls per commit across all threads of
+/// `process`.
+fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
+    let mut strace = Command::new("strace");
+    strace.args(["-f", "-c", "-U", "calls", "-p", &process.to_string()]);
+    let mut strace = strace.stderr(Stdio::piped()).spawn().ok()?;
+    let mut lines = BufReader::new(strace.stderr.take()?)
+        .lines()
+        .map_while(Result::ok);
+    // strace prints its first line once it has attached.
+    let commits = lines.next().and_then(|_| load.run().ok());
+    let _ = kill_process(Pid::from_child(&strace), Signal::INT);
+    let total = lines.find(|line| line.ends_with("total"));
+    strace.wait().ok()?;
+    Some(number_after(total?.trim(), "").ok()? / commits?)
+}
+
+/// Returns the cumulative `io_uring_enter` calls, context switches and CPU microseconds of a node's
+/// raft thread.
+fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
+    let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
+    let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
+        .flatten()
+        .map(|one| one.path());
+    let is_raft =
+        |thread: &PathBuf| fs::read(thread.join("comm")).is_ok_and(|name| name == b"raft\n");
+    let thread = threads.find(is_raft).ok_or("the node has no raft thread")?;
+    let status = fs::read_to_string(thread.join("status"))?;
+    let switches = number_after(&status, "voluntary_ctxt_switches:")?
+        + number_after(&status, "nonvoluntary_ctxt_switches:")?;
+    let cpu_ns = number_after(&fs::read_to_string(thread.join("schedstat"))?, "")?;
+    Ok([calls, switches, cpu_ns / 1e3])
+}
+
+fn profile(
+    setup: &Setup<'_>,
+    arguments: &Arguments,
+    dir: &Path,
+    rows: &mut [Row],
+) -> Result<(), Box<dyn Error>> {
+    fs::create_dir_all(dir)?;
+    let program = setup
+        .program
+        .map_or_else(own_quorate, |path| Ok(path.into()))?;
+    let (link, wrapper) = (dir.join("program"), dir.join("wrapper"));
+    let _ = fs::remove_file(&link);
+    std::os::unix::fs::symlink(path::absolute(program)?, link)?;
+    fs::write(&wrapper, WRAPPER)?;
+    fs::set_permissions(&wrapper, fs::Permissions::from_mode(0o755))?;
+    let (quorum, ids) = start(&Setup {
+        program: Some(&wrapper),
+        ..*setup
+    })?;
+    let processes = [quorum.process(ids[0])?, quorum.process(ids[1])?];
+    let order = |what: &str| {
+        processes.iter().try_for_each(|process| {
+            let done = Command::new("vgdb")
+                .arg(format!("--pid={process}"))
+                .arg(what)
+                .output()?;
+            let error = || {
+                format!(
+                    "vgdb {what} failed: {}",
+                    String::from_utf8_lossy(&done.stderr)
+                )
+            };
+            done.status
+                .success()
+                .then_some(())
+                .ok_or_else(|| std::io::Error::other(error()))
+        })
+    };
+    let mut load = Load::new(&quorum, arguments)?;
+    order("zero")?;
+    let commits = load.run()?;
+    // A dump also resets the counters, so the second dump covers only the slow run.
+    order("dump")?;
+    let fewer_commits = load.run_slowly()?;
+    order("dump")?;
+    for (row, process) in rows.iter_mut().zip(processes) {
+        let busy = raft_thread_profile(dir, process, 1)?;
+        let slow = raft_thread_profile(dir, process, 2)?;
+        row.instructions = Some(number_after(&busy, "totals:")? / commits);
+        row.allocations = Some(allocations(&busy) / commits);
+        row.marginal_allocations = (commits > fewer_commits)
+            .then(|| (allocations(&busy) - allocations(&slow)) / (commits - fewer_commits));
+        fs::write(dir.join(row.role), busy)?;
+    }
+    Ok(())
+}
+
+/// Reads the raft thread's profile from one dump of a process. Callgrind numbers the dumps from 1
+/// and names their files `PROCESS.DUMP-THREAD`.
+fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Result<String, Box<dyn Error>> {
+    let prefix = format!("{process}.{dump}-");
+    let profile = fs::read_dir(dir)?
+        .flatten()
+        .filter(|file| file.file_name().to_string_lossy().starts_with(&prefix))
+        .filter_map(|file| fs::read_to_string(file.path()).ok())
+        .find(|text| text.contains("quorate_replica::replica") || text.contains("RaftLoop"));
+    Ok(profile.ok_or("callgrind wrote no profile of the raft thread")?)
+}
+
+/// Returns the number of allocator calls in a callgrind profile.
+fn allocations(profile: &str) -> f64 {
+    let pairs = profile.lines().zip(profile.lines().skip(1));
+    let calls = pairs.filter(|(callee, _)| {
+        callee
+            .strip_prefix("cfn=")
+            .is_some_and(|name| ALLOCATORS.contains(&name))
+    });
+    calls
+        .flat_map(|(_, count)| number_after(count, "calls="))
+        .sum()
+}

@@ -1,0 +1,82 @@
+//! The workload of the `costs` benchmark: one client commits records, and every consumer reads
+//! them.
+
+use super::Arguments;
+use crate::clients::consumer::Consumer;
+use crate::clients::load::batch;
+use crate::clients::session::Session;
+use crate::clients::writers::{committed, open};
+use crate::systems::quorate::Quorum;
+use std::error::Error;
+use std::net::TcpStream;
+use std::thread;
+use std::time::Instant;
+
+/// A producer and its consumers. They connect in advance, so that connection setup is not counted.
+pub(super) struct Load {
+    stream: TcpStream,
+    session: Session,
+    consumers: Vec<Consumer>,
+    seconds: f64,
+    in_flight: u16,
+}
+
+impl Load {
+    pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Result<Self, Box<dyn Error>> {
+        let leader = quorum.leader()?;
+        let mut session = Session::new(&leader.topic, batch(256)?.into());
+        let consumers =
+            (0..arguments.consumers).map(|_| Consumer::connect(&leader.address, 8 << 20));
+        let mut load = Self {
+            stream: open(&leader.address, &mut session)?,
+            session,
+            consumers: consumers.collect::<Result<_, _>>()?,
+            seconds: arguments.seconds,
+            in_flight: arguments.in_flight,
+        };
+        (0..3).try_for_each(|_| load.commit())?;
+        Ok(load)
+    }
+
+    /// Runs the load for the configured duration and returns the number of commits.
+    pub(super) fn run(&mut self) -> Result<f64, Box<dyn Error>> {
+        self.run_with_pauses(0)
+    }
+
+    /// Like [`Self::run`], at about a fifth of the rate.
+    pub(super) fn run_slowly(&mut self) -> Result<f64, Box<dyn Error>> {
+        self.run_with_pauses(4)
+    }
+
+    /// Pauses after each commit for `factor` times as long as the commit took.
+    fn run_with_pauses(&mut self, factor: u32) -> Result<f64, Box<dyn Error>> {
+        let (start, mut commits) = (Instant::now(), 0.0);
+        while start.elapsed().as_secs_f64() < self.seconds {
+            let sent = Instant::now();
+            self.commit()?;
+            thread::sleep(sent.elapsed() * factor);
+            commits += f64::from(self.in_flight);
+        }
+        Ok(commits)
+    }
+
+    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+        self.consumers.iter_mut().try_for_each(Consumer::request)?;
+        for _ in 0..self.in_flight {
+            self.session.produce(0)?;
+        }
+        let mut offset = 0;
+        for _ in 0..self.in_flight {
+            offset =
+                committed(&mut self.stream, &mut self.session)?.ok_or("the leader has changed")?;
+        }
+        for consumer in &mut self.consumers {
+            consumer.receive()?;
+            while consumer.next.0 <= offset {
+                consumer.request()?;
+                consumer.receive()?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,123 @@
+//! The `loops` benchmark, which measures the CPU time that each thread of a voter spends on a
+//! commit. With a core for each loop, the busiest loop limits the rate.
+
+use crate::measure::meter::threads_of;
+use crate::measure::sweep::parse_seconds;
+use crate::measure::{Outcome, Plan, output};
+use crate::systems::default_quorum::DefaultQuorum;
+use crate::systems::quorate::{QuorumArguments, Setup};
+use serde::Serialize;
+use std::time::Duration;
+
+const LAYOUTS: [(&str, &[&str]); 3] = [
+    ("fused", &["quorate.cores=fused"]),
+    ("split", &["quorate.cores=split"]),
+    (
+        "split, 2 client loops",
+        &["quorate.cores=split", "quorate.client.loops=2"],
+    ),
+];
+const IN_FLIGHT: [usize; 3] = [1, 64, 1024];
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Duration of each run
+    #[arg(long, default_value_t = 3.0, value_parser = parse_seconds)]
+    seconds: f64,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The CPU time of a voter's threads per commit, in user space and in the kernel.
+#[derive(Default, Serialize)]
+struct Row {
+    layout: &'static str,
+    in_flight: usize,
+    role: &'static str,
+    commits_per_s: f64,
+    raft_us: Option<f64>,
+    log_us: Option<f64>,
+    /// The time of the busiest client loop.
+    client_us: Option<f64>,
+    /// The time of all other threads together, including the kernel's workers of io_uring.
+    others_us: f64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    let mut rows = Vec::new();
+    for (layout, settings) in LAYOUTS {
+        let settings = &Vec::from_iter(settings.iter().map(ToString::to_string));
+        let quorum = DefaultQuorum::start(&Setup {
+            settings,
+            ..arguments.home.setup()
+        })?;
+        for in_flight in IN_FLIGHT {
+            let (leader, processes) = (quorum.addresses.leader_index()?, quorum.processes.ids());
+            let roles = [
+                ("leader", processes[leader]),
+                ("follower", processes[(leader + 1) % 3]),
+            ];
+            let plan = Plan {
+                clients: in_flight,
+                warm_up: Duration::ZERO,
+                ..Plan::one_client(arguments.seconds)
+            };
+            let before = roles.map(|(_, process)| threads_of(process));
+            let commits = quorum.addresses.run(&plan)?.count() as f64;
+            for ((role, process), before) in roles.into_iter().zip(before) {
+                let commits_per_s = (commits / arguments.seconds).round();
+                let mut row = Row {
+                    layout,
+                    in_flight,
+                    role,
+                    commits_per_s,
+                    ..Row::default()
+                };
+                for (thread, (name, micros)) in threads_of(process) {
+                    let earlier = before.get(&thread).map_or(0.0, |(_, micros)| *micros);
+                    row.add(&name, (micros - earlier) / commits.max(1.0));
+                }
+                output::print_line(arguments.json, row.text());
+                rows.push(row);
+            }
+        }
+    }
+    output::finish(arguments.json, &rows)
+}
+
+impl Row {
+    fn add(&mut self, thread: &str, micros: f64) {
+        let busiest = match thread {
+            "raft" => &mut self.raft_us,
+            "log" => &mut self.log_us,
+            "client" => &mut self.client_us,
+            _ => {
+                self.others_us += micros;
+                return;
+            }
+        };
+        *busiest = Some(busiest.unwrap_or(0.0).max(micros));
+    }
+
+    fn text(&self) -> String {
+        let threads = [
+            ("raft", self.raft_us),
+            ("log", self.log_us),
+            ("client", self.client_us),
+            ("others", Some(self.others_us)),
+        ];
+        let times = threads
+            .into_iter()
+            .filter_map(|(name, micros)| Some(format!("{name} {:.2} us", micros?)));
+        format!(
+            "{}, {} in flight, {}: {}",
+            self.layout,
+            self.in_flight,
+            self.role,
+            Vec::from_iter(times).join(", ")
+        )
+    }
+}

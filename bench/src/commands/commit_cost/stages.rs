@@ -1,0 +1,195 @@
+//! The `stages` benchmark, which breaks commit latency down into the stages that voters measure.
+//!
+//! Each voter exports one histogram per stage on its admin listener. The benchmark reports the
+//! difference between scrapes before and after a run. Stages overlap, because followers write while
+//! the leader does.
+
+use crate::clients::load;
+use crate::measure::{Plan, output};
+use crate::systems::quorate::{Quorum, QuorumArguments};
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::time::Duration;
+
+/// The common suffix of the stage histograms' metric names, before `_bucket`, `_sum` or `_count`.
+const FAMILY: &str = "_stage_seconds";
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Numbers of clients, measured in turn
+    #[arg(long, value_delimiter = ',', default_value = "1,64,1024")]
+    clients: Vec<usize>,
+    /// Duration of each measurement
+    #[arg(long, default_value_t = 3.0)]
+    seconds: f64,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The latency of one commit stage under one load.
+#[derive(Debug, Serialize)]
+struct Row {
+    clients: usize,
+    /// The role that was measured: "leader", or "followers" for all followers combined.
+    role: &'static str,
+    stage: String,
+    mean_us: f64,
+    /// The upper bound of the histogram bucket that contains the p99, or `None` for the `+Inf`
+    /// bucket.
+    p99_us: Option<f64>,
+}
+
+/// A parsed Prometheus histogram, with cumulative counts for bucket bounds in seconds.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct Histogram {
+    sum: f64,
+    count: f64,
+    up_to: Vec<(f64, f64)>,
+}
+
+type Stages = BTreeMap<String, Histogram>;
+
+/// Measures each number of clients and prints the stages.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let quorum = Quorum::start(&arguments.home.setup())?;
+    let leading = quorum.wait_until_quiet()?;
+    let leader = quorum.leader()?;
+    let mut rows = Vec::new();
+    for &clients in &arguments.clients {
+        let plan = Plan {
+            clients,
+            warm_up: Duration::ZERO,
+            ..Plan::one_client(arguments.seconds)
+        };
+        let before = read(&quorum, leading)?;
+        let total = load::run(&leader, &plan)?;
+        let after = read(&quorum, leading)?;
+        let more = rows_of(clients, &before, &after);
+        eprintln!(
+            "{clients} clients: p50 {} us as they see it",
+            total.quantile_us(0.5)
+        );
+        for row in &more {
+            let p99 = row.p99_us.map(|us| format!(", 99 % within {us} us"));
+            let text = format!(
+                "{clients:5} clients, {:9} {:12} mean {:7.1} us{}",
+                row.role,
+                row.stage,
+                row.mean_us,
+                p99.unwrap_or_default()
+            );
+            output::print_line(arguments.json, text);
+        }
+        rows.extend(more);
+    }
+    output::finish(arguments.json, &rows)
+}
+
+/// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
+fn read(quorum: &Quorum, leading: i32) -> Result<[Stages; 2], Box<dyn Error>> {
+    let mut roles = [Stages::new(), Stages::new()];
+    for (id, _) in quorum.processes() {
+        let stages = &mut roles[usize::from(id != leading)];
+        parse(&quorum.metrics(id)?, stages);
+    }
+    Ok(roles)
+}
+
+/// Parses Prometheus text and adds its stage histograms to `stages`.
+fn parse(exposition: &str, stages: &mut Stages) {
+    for line in exposition.lines() {
+        let Some((name, rest)) = line.split_once(FAMILY) else {
+            continue;
+        };
+        let (Some(stage), Some((_, value))) = (label(rest, "stage"), rest.rsplit_once(' ')) else {
+            continue;
+        };
+        let Ok(value) = value.parse::<f64>() else {
+            continue;
+        };
+        if name.starts_with('#') {
+            continue;
+        }
+        let histogram = stages.entry(stage.to_owned()).or_default();
+        if rest.starts_with("_sum") {
+            histogram.sum += value;
+        } else if rest.starts_with("_count") {
+            histogram.count += value;
+        } else if let Some(bound) = label(rest, "le").and_then(|bound| bound.parse::<f64>().ok()) {
+            let steps = &mut histogram.up_to;
+            match steps.iter_mut().find(|(known, _)| *known == bound) {
+                Some((_, count)) => *count += value,
+                None => steps.push((bound, value)),
+            }
+        }
+    }
+}
+
+fn label<'a>(sample: &'a str, name: &str) -> Option<&'a str> {
+    let (_, rest) = sample.split_once(&format!("{name}=\""))?;
+    rest.split('"').next()
+}
+
+fn rows_of(clients: usize, before: &[Stages; 2], after: &[Stages; 2]) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (role, (before, after)) in ["leader", "followers"].iter().zip(before.iter().zip(after)) {
+        for (stage, after) in after {
+            let none = Histogram::default();
+            let before = before.get(stage).unwrap_or(&none);
+            let count = after.count - before.count;
+            if count < 1.0 {
+                continue;
+            }
+            let earlier = |bound: f64| {
+                let found = before.up_to.iter().find(|(known, _)| *known == bound);
+                found.map_or(0.0, |(_, count)| *count)
+            };
+            let mut steps = after.up_to.iter();
+            let p99 = steps.find(|(bound, up_to)| up_to - earlier(*bound) >= 0.99 * count);
+            rows.push(Row {
+                clients,
+                role,
+                stage: stage.clone(),
+                mean_us: ((after.sum - before.sum) / count * 1e7).round() / 10.0,
+                p99_us: p99
+                    .map(|(bound, _)| bound * 1e6)
+                    .filter(|us| us.is_finite()),
+            });
+        }
+    }
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const BEFORE: &str = "# HELP quorate_commit_stage_seconds Stages.\n\
+        quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.001\"} 10\n\
+        quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"+Inf\"} 10\n\
+        quorate_commit_stage_seconds_sum{stage=\"write\"} 0.005\n\
+        quorate_commit_stage_seconds_count{stage=\"write\"} 10\n";
+    const AFTER: &str = "quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.001\"} 20\n\
+        quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"0.002\"} 110\n\
+        quorate_commit_stage_seconds_bucket{stage=\"write\",le=\"+Inf\"} 110\n\
+        quorate_commit_stage_seconds_sum{stage=\"write\"} 0.105\n\
+        quorate_commit_stage_seconds_count{stage=\"write\"} 110\n";
+
+    #[test]
+    fn a_run_is_what_it_adds() {
+        let read = |text| {
+            let mut stages = Stages::new();
+            parse(text, &mut stages);
+            [stages, Stages::new()]
+        };
+        let rows = rows_of(1, &read(BEFORE), &read(AFTER));
+        assert_eq!(rows.len(), 1, "{rows:?}");
+        assert_eq!((rows[0].role, &rows[0].stage[..]), ("leader", "write"));
+        assert_eq!(rows[0].mean_us, 1_000.0);
+        assert_eq!(rows[0].p99_us, Some(2_000.0));
+    }
+}

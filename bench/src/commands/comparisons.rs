@@ -1,0 +1,9 @@
+//! The commands that compare Quorate with other systems.
+
+pub(crate) mod compare;
+pub(crate) mod etcd_api;
+pub(crate) mod keys;
+pub(crate) mod kubernetes;
+pub(crate) mod libraries;
+pub(crate) mod rivals;
+pub(crate) mod volumes;

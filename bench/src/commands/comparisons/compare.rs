@@ -1,0 +1,322 @@
+//! The `compare` benchmark, which measures Quorate and other systems in one run on one machine.
+//!
+//! Each combination of load and record size is a *cell* of the result table. Within a cell the
+//! systems alternate in short runs, called *blocks*, so that drift in the machine's speed affects
+//! them equally.
+//!
+//! `contestant` pairs each system with its client. `peers` starts the other systems, and is
+//! replaced by stubs unless the `peers` feature is enabled.
+
+mod contestant;
+#[cfg_attr(not(feature = "peers"), path = "compare/no_peers.rs")]
+pub(crate) mod peers;
+mod sustained;
+
+use crate::measure::meter::{Meter, Usage};
+use crate::measure::{Latencies, Plan, output};
+use clap::ValueEnum;
+use contestant::{Contestant, Systems};
+use rustix::fs::syncfs;
+use serde::Serialize;
+use std::error::Error;
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The maximum number of commits in flight under an open-loop load.
+const OPEN_LOOP_CLIENTS: usize = 1024;
+
+/// The factor by which a system's best throughput must exceed an open-loop rate. Slower systems are
+/// skipped at that rate.
+const HEADROOM: f64 = 1.1;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Systems to compare with
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "echo,etcd,nats,kafka,kafka-raft"
+    )]
+    peers: Vec<Peer>,
+    /// Numbers of commits in flight (closed loop), over at most 16 connections
+    #[arg(long, value_delimiter = ',', default_value = "1,4,16,64,256,1024")]
+    in_flight: Vec<usize>,
+    /// Sizes of a record's value, in bytes
+    #[arg(long, value_delimiter = ',', default_value = "256,1024,16384")]
+    record_size: Vec<usize>,
+    /// Commits to begin per second, even while earlier ones are in flight (open loop), with the
+    /// first record size. Latency counts from the planned start of a commit
+    #[arg(long, value_delimiter = ',', default_value = "200,1000,5000,20000")]
+    rate: Vec<f64>,
+    /// Duration of one block
+    #[arg(long, default_value_t = 0.5)]
+    seconds: f64,
+    /// Number of blocks of each cell
+    #[arg(long, default_value_t = 2)]
+    rounds: usize,
+    /// At the end, measure the throughput of each system for this long without a pause. Quorate
+    /// alone can write 2 GB in each second
+    #[arg(long, value_name = "SECONDS")]
+    sustain: Option<f64>,
+    /// Directory in which `bench/peers/get` stored the other systems
+    #[arg(long, default_value = "target/peers")]
+    peers_dir: PathBuf,
+    /// Directory for the data of all systems, on the disk to measure
+    #[arg(long, default_value = ".")]
+    dir: PathBuf,
+    /// Program of the Quorate voters. Default: `quorate` beside this program, built if necessary
+    #[arg(long, value_name = "PATH")]
+    quorate: Option<PathBuf>,
+    /// Leave out the quorum whose voters are pinned to CPUs
+    #[arg(long)]
+    unpinned: bool,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// A system that Quorate can be compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Peer {
+    /// A server that only responds, without consensus and disk
+    Echo,
+    /// Three members of etcd, over gRPC
+    Etcd,
+    /// Three servers of NATS JetStream that fsync every write
+    Nats,
+    /// Three brokers of Kafka, with a default topic and one that flushes every message
+    Kafka,
+    /// Three raft servers of Kafka, which create their own load
+    KafkaRaft,
+}
+
+/// The way in which the load generator paces commits.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Loop {
+    /// A closed loop that keeps this many commits in flight.
+    Closed(usize),
+    /// An open loop that starts this many commits per second.
+    Open(f64),
+}
+
+/// The results of one system for one load and record size. A percentile is `None` if there are too
+/// few samples to estimate it.
+#[derive(Clone, Debug, Serialize)]
+struct Row {
+    name: String,
+    #[serde(rename = "loop")]
+    kind: &'static str,
+    /// The number of commits in flight (closed loop) or started per second (open loop).
+    load: f64,
+    record_size: usize,
+    p50_us: Option<f64>,
+    p75_us: Option<f64>,
+    p90_us: Option<f64>,
+    p99_us: Option<f64>,
+    p999_us: Option<f64>,
+    p9999_us: Option<f64>,
+    max_us: Option<f64>,
+    commits_per_s: f64,
+    servers_cpu_s_per_million: f64,
+    client_cpu_s_per_million: f64,
+    disk_bytes_per_commit: f64,
+    disk_flushes_per_commit: f64,
+}
+
+/// The accumulated measurements of one system for one load and record size.
+struct Cell {
+    latencies: Latencies,
+    usage: Usage,
+    seconds: f64,
+}
+
+/// Measures every system under every load and prints the results.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
+        return Err("--rounds and --in-flight: at least 1".into());
+    }
+    let mut systems = Systems::start(arguments)?;
+    for peer in &arguments.peers {
+        match peer {
+            Peer::Echo => systems.add_echo()?,
+            Peer::Etcd => peers::add_etcd(&mut systems, arguments)?,
+            Peer::Nats => peers::add_nats(&mut systems, arguments)?,
+            Peer::Kafka => peers::add_kafka(&mut systems, arguments)?,
+            // These servers generate their own load, so they are measured separately below.
+            Peer::KafkaRaft => {}
+        }
+    }
+    systems.warm_up()?;
+    let mut rows = Vec::new();
+    for (rank, &record_size) in arguments.record_size.iter().enumerate() {
+        // The JVM keeps getting faster as it warms up, so the single-client load runs last.
+        for &in_flight in arguments.in_flight.iter().rev() {
+            let chosen = systems.contestants.iter();
+            let chosen = chosen.filter(|one| rank == 0 || !one.is_brief);
+            let cell = measure(arguments, chosen, Loop::Closed(in_flight), record_size)?;
+            report(&mut rows, cell, arguments.json);
+        }
+    }
+    let record_size = arguments.record_size.first().copied().unwrap_or(256);
+    for &rate in &arguments.rate {
+        let chosen = systems.contestants.iter();
+        let chosen = chosen.filter(|one| !one.is_brief && best(&rows, one) > HEADROOM * rate);
+        let cell = measure(arguments, chosen, Loop::Open(rate), record_size)?;
+        report(&mut rows, cell, arguments.json);
+    }
+    if arguments.peers.contains(&Peer::KafkaRaft) {
+        let ours = |rate| {
+            let ours = systems.contestants.iter().take(1);
+            measure(arguments, ours, Loop::Open(rate), record_size)
+        };
+        let cell = peers::kafka_raft(arguments, record_size, ours)?;
+        report(&mut rows, cell, arguments.json);
+    }
+    if let Some(seconds) = arguments.sustain {
+        sustained::measure(arguments, systems, seconds, &mut rows)?;
+    }
+    output::finish(arguments.json, &rows)
+}
+
+/// Returns the highest throughput measured so far for a system, in commits per second.
+fn best(rows: &[Row], one: &Contestant) -> f64 {
+    let own = rows.iter().filter(|row| row.name == one.name);
+    own.map(|row| row.commits_per_s).fold(0.0, f64::max)
+}
+
+/// Measures the chosen systems under one load, alternating between them for several rounds.
+fn measure<'a>(
+    arguments: &Arguments,
+    chosen: impl Iterator<Item = &'a Contestant>,
+    load: Loop,
+    record_size: usize,
+) -> Result<Vec<Row>, Box<dyn Error>> {
+    let (clients, rate) = match load {
+        Loop::Closed(clients) => (clients, None),
+        Loop::Open(rate) => (OPEN_LOOP_CLIENTS, Some(rate)),
+    };
+    let plan = Plan {
+        clients,
+        rate,
+        record_size,
+        warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
+        ..Plan::one_client(arguments.seconds)
+    };
+    let chosen: Vec<&Contestant> = chosen.collect();
+    let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
+    for round in 0..arguments.rounds {
+        // Rotate the order, so that the same system does not always run first.
+        let first = round * chosen.len() / arguments.rounds;
+        for index in (0..chosen.len()).cycle().skip(first).take(chosen.len()) {
+            cells[index].add_block(arguments, chosen[index], &plan)?;
+        }
+    }
+    let rows = chosen.iter().zip(&cells);
+    Ok(rows
+        .map(|(one, cell)| cell.row(one.name, load, record_size))
+        .collect())
+}
+
+fn report(rows: &mut Vec<Row>, more: Vec<Row>, json: bool) {
+    for row in more {
+        output::print_line(json, row.text());
+        rows.push(row);
+    }
+}
+
+impl Cell {
+    fn new() -> Cell {
+        Cell {
+            latencies: Latencies::new(),
+            usage: Usage::default(),
+            seconds: 0.0,
+        }
+    }
+
+    fn add_block(
+        &mut self,
+        arguments: &Arguments,
+        one: &Contestant,
+        plan: &Plan,
+    ) -> Result<(), Box<dyn Error>> {
+        let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
+        let before = meter.read()?;
+        let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;
+        // Charge this system for its dirty pages, and keep them from slowing down the next system.
+        syncfs(File::open(&arguments.dir)?)?;
+        // The meter also covers the warm-up, so scale the usage to the measured interval.
+        let part = plan.duration.div_duration_f64(plan.warm_up + plan.duration);
+        self.usage += (meter.read()? - before) * part;
+        self.seconds += plan.seconds_of(&latencies);
+        self.latencies.add(&latencies);
+        meter.wait_until_idle()?;
+        Ok(())
+    }
+
+    fn row(&self, name: &str, load: Loop, record_size: usize) -> Row {
+        let commits = self.latencies.count() as f64;
+        let quantile = |fraction| self.latencies.known_quantile_us(fraction);
+        Row {
+            name: name.to_owned(),
+            kind: load.name(),
+            load: load.value(),
+            record_size,
+            p50_us: quantile(0.5),
+            p75_us: quantile(0.75),
+            p90_us: quantile(0.9),
+            p99_us: quantile(0.99),
+            p999_us: quantile(0.999),
+            p9999_us: quantile(0.9999),
+            max_us: (commits > 0.0).then(|| self.latencies.max_us()),
+            commits_per_s: (commits / self.seconds).round(),
+            servers_cpu_s_per_million: self.usage.servers_cpu_s / commits * 1e6,
+            client_cpu_s_per_million: self.usage.client_cpu_s / commits * 1e6,
+            disk_bytes_per_commit: self.usage.disk_bytes / commits,
+            disk_flushes_per_commit: self.usage.disk_flushes / commits,
+        }
+    }
+}
+
+impl Loop {
+    fn name(self) -> &'static str {
+        match self {
+            Loop::Closed(_) => "closed",
+            Loop::Open(_) => "open",
+        }
+    }
+
+    fn value(self) -> f64 {
+        match self {
+            Loop::Closed(clients) => clients as f64,
+            Loop::Open(rate) => rate,
+        }
+    }
+}
+
+impl Row {
+    fn text(&self) -> String {
+        let us = |latency: Option<f64>| latency.map_or_else(|| "-".into(), |us| format!("{us:.0}"));
+        let load = match self.kind {
+            "open" => format!("{} commits/s", self.load),
+            _ => format!("{} in flight", self.load),
+        };
+        format!(
+            "{:28} {load:>16} {:5} B: p50 {:>6} us, p99 {:>6}, p99.9 {:>6}, max {:>6}, \
+             {:>7} commits/s, CPU {:.0} s per million ({:.0} of the client), {:.0} B and {:.3} \
+             flushes to the disk each",
+            self.name,
+            self.record_size,
+            us(self.p50_us),
+            us(self.p99_us),
+            us(self.p999_us),
+            us(self.max_us),
+            self.commits_per_s,
+            self.servers_cpu_s_per_million,
+            self.client_cpu_s_per_million,
+            self.disk_bytes_per_commit,
+            self.disk_flushes_per_commit
+        )
+    }
+}

@@ -1,0 +1,328 @@
+//! Compares `quorate-etcd` with etcd in alternating runs, using the same flags and client.
+
+use crate::clients::etcd_keys;
+use crate::clients::grpc::{self, PUT, PutRequest, ask, connect, connect_to_leader};
+use crate::clients::key_calls::{Call, Store, new_key};
+use crate::commands::comparisons::etcd_api::{Arguments, SYSTEMS};
+use crate::measure::meter::{Meter, resident_mib};
+use crate::measure::rounds::Rounds;
+use crate::measure::tasks::{all, block_on};
+use crate::measure::{Latencies, Outcome, Plan};
+use crate::systems::etcd;
+use crate::systems::processes::{Processes, peer_file};
+use crate::systems::site::Site;
+use bytes::Bytes;
+use quorate_etcd::api::messages::{self, Op, TxnRequest, WatchCreate, WatchRequest, WatchResponse};
+use quorate_etcd::transfer::client::Client;
+use rustix::process::Signal;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+use tokio::task::{JoinSet, spawn_local};
+use tokio::time::{sleep, timeout};
+
+const PROBE_EVERY: Duration = Duration::from_millis(10);
+const TIMEOUT: Duration = Duration::from_secs(120);
+const VALUE: Bytes = Bytes::from_static(&[b'v'; 256]);
+
+struct Cluster {
+    name: &'static str,
+    members: Processes,
+    endpoints: Vec<String>,
+}
+
+pub(crate) fn etcd_api(arguments: &Arguments) -> Outcome<()> {
+    let (mut clusters, mut rounds) = (start(arguments)?, Rounds::default());
+    for round in 1..=arguments.rounds {
+        eprintln!("round {round} of {}", arguments.rounds);
+        clusters
+            .iter()
+            .try_for_each(|one| one.measure_calls(arguments.millis, &mut rounds))?;
+        clusters.reverse();
+    }
+    drop(clusters);
+    let (mut clusters, mut loaded) = (start(arguments)?, 0);
+    for (fault, signal) in [("kill", Signal::KILL), ("hang", Signal::STOP)].repeat(arguments.faults)
+    {
+        eprintln!("a {fault} of the leader");
+        clusters
+            .iter_mut()
+            .try_for_each(|one| one.measure_pause(fault, signal, &mut rounds))?;
+    }
+    for &keys in &arguments.keys {
+        eprintln!("{keys} keys");
+        clusters
+            .iter_mut()
+            .try_for_each(|one| one.measure_size(loaded..keys, arguments.faults, &mut rounds))?;
+        loaded = keys;
+    }
+    rounds.print(arguments.json)
+}
+
+fn start(arguments: &Arguments) -> Outcome<Vec<Cluster>> {
+    let programs = [
+        std::env::current_exe()?.with_file_name(SYSTEMS[0]),
+        peer_file(&arguments.peers_dir, SYSTEMS[1])?,
+    ];
+    let start = |number: usize| {
+        let (name, port) = (SYSTEMS[number], etcd::BASE_PORT + 20 * number as u16);
+        let (members, endpoints) = etcd::start_program(
+            &programs[number],
+            Processes::new(&arguments.dir)?,
+            port,
+            &Site::default(),
+        )?;
+        grpc::wait_for_leader(&endpoints).map(|()| Cluster {
+            name,
+            members,
+            endpoints,
+        })
+    };
+    (0..2).map(start).collect()
+}
+
+impl Cluster {
+    /// Waits until the cluster is idle, so that delayed writes do not affect the next measurement.
+    /// Returns a meter for the cluster.
+    fn settle(&self) -> Outcome<Meter> {
+        let meter = Meter::new(self.members.ids(), self.members.directory())?;
+        meter.wait_until_idle().map(|()| meter)
+    }
+
+    fn leader(&self) -> Outcome<usize> {
+        grpc::wait_for_leader(&self.endpoints)?;
+        let leader = block_on(grpc::leader(&self.endpoints))?;
+        Ok(self
+            .endpoints
+            .iter()
+            .take_while(|other| *other != leader)
+            .count())
+    }
+
+    fn measure_calls(&self, millis: u32, rounds: &mut Rounds) -> Outcome<()> {
+        let seconds = f64::from(millis) / 1e3;
+        grpc::run(&self.endpoints, &Plan::one_client(seconds / 4.0))?;
+        for (clients, call) in [1, 256]
+            .into_iter()
+            .flat_map(|clients| ["put", "Txn", "Range", "watch"].map(|call| (clients, call)))
+        {
+            let (plan, meter) = (
+                Plan {
+                    clients,
+                    warm_up: Duration::ZERO,
+                    ..Plan::one_client(seconds)
+                },
+                self.settle()?,
+            );
+            let before = meter.read()?;
+            let times = match call {
+                "put" => grpc::run(&self.endpoints, &plan),
+                "Txn" => etcd_keys::run(&self.endpoints, Call::ConditionalPut, &plan),
+                "Range" => etcd_keys::run(&self.endpoints, Call::Get, &plan),
+                _ => block_on(watch_delays(&self.endpoints, &plan)),
+            }?;
+            let cpu_us = (self.settle()?.read()? - before).servers_cpu_s * 1e6;
+            let mut add = |figure, value| {
+                rounds.add(
+                    self.name,
+                    &format!("{call}, {clients} in flight: {figure}"),
+                    value,
+                )
+            };
+            add("p50 us", times.quantile_us(0.5));
+            add("p99 us", times.quantile_us(0.99));
+            if clients > 1 {
+                add("calls/s", times.count() as f64 / seconds);
+            }
+            if call == "put" {
+                add("CPU us", cpu_us / times.count() as f64);
+            }
+        }
+        Ok(())
+    }
+
+    fn measure_pause(&mut self, fault: &str, signal: Signal, rounds: &mut Rounds) -> Outcome<()> {
+        let leader = self.leader()?;
+        let (eager, patient) = block_on(async {
+            let follower = connect(&self.endpoints[(leader + 1) % 3]).await?;
+            let put = || {
+                let follower = follower.clone();
+                async move {
+                    follower
+                        .store(&"probe".into(), &VALUE, None)
+                        .await
+                        .map(|_| Instant::now())
+                }
+            };
+            put().await?;
+            sleep(Duration::from_secs(1)).await;
+            self.members.cluster.signal(leader as i32, signal)?;
+            let (start, mut probes) = (Instant::now(), JoinSet::new());
+            let patient = async {
+                loop {
+                    sleep(PROBE_EVERY).await;
+                    if let Ok(at) = put().await {
+                        return at - start;
+                    }
+                }
+            };
+            let eager = async {
+                loop {
+                    if let Ok(Some(Ok(Ok(at)))) = timeout(PROBE_EVERY, probes.join_next()).await {
+                        return at - start;
+                    }
+                    probes.spawn_local(put());
+                }
+            };
+            Ok::<(Duration, Duration), _>(
+                timeout(TIMEOUT, async { tokio::join!(eager, patient) }).await?,
+            )
+        })?;
+        rounds.add(
+            self.name,
+            &format!("after a {fault}, the first put: ms"),
+            eager.as_secs_f64() * 1e3,
+        );
+        rounds.add(
+            self.name,
+            &format!("after a {fault}, one client: ms"),
+            patient.as_secs_f64() * 1e3,
+        );
+        self.restart(leader).map(drop)
+    }
+
+    /// Restarts `member` and returns the time until it serves a linearizable read.
+    fn restart(&mut self, member: usize) -> Outcome<Duration> {
+        self.members.restart(member)?;
+        let (start, read) = (Instant::now(), async || {
+            connect(&self.endpoints[member])
+                .await?
+                .load(&"probe".into())
+                .await
+        });
+        block_on(async {
+            Ok(timeout(TIMEOUT, async {
+                while read().await.is_err() {
+                    sleep(PROBE_EVERY).await;
+                }
+            })
+            .await?)
+        })?;
+        Ok(start.elapsed())
+    }
+
+    fn measure_size(
+        &mut self,
+        keys: Range<usize>,
+        starts: usize,
+        rounds: &mut Rounds,
+    ) -> Outcome<()> {
+        block_on(async {
+            let leader = connect(grpc::leader(&self.endpoints).await?).await?;
+            for first in keys.clone().step_by(125) {
+                let put = |number| {
+                    Op::Put(&messages::PutRequest {
+                        key: format!("{number:016}").into(),
+                        value: VALUE,
+                        ..Default::default()
+                    })
+                    .into()
+                };
+                ask::<()>(
+                    &leader,
+                    etcd_keys::TXN,
+                    &TxnRequest {
+                        success: (first..keys.end).take(125).map(put).collect(),
+                        ..TxnRequest::default()
+                    },
+                )
+                .await?;
+            }
+            Ok(())
+        })?;
+        self.settle()?;
+        let (name, follower) = (self.name, (self.leader()? + 1) % 3);
+        let mut add =
+            |figure, value| rounds.add(name, &format!("{} keys: {figure}", keys.end), value);
+        add("MiB after the load", resident_mib(&self.members.ids())?);
+        for _ in 0..starts {
+            add("start ms", self.restart(follower)?.as_secs_f64() * 1e3);
+            add(
+                "MiB after a start",
+                resident_mib(&[self.members.ids()[follower]])?,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Measures the latency from sending a put to receiving its watch event. A single watch covers the
+/// keys of all clients.
+async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
+    let (key, watcher) = (
+        Bytes::from(new_key()),
+        Client::connect(grpc::leader(endpoints).await?, &Default::default()).await?,
+    );
+    let mut stream = watcher.open("Watch/Watch").await?;
+    let create_request = Some(WatchCreate {
+        key: key.clone(),
+        range_end: [&key[..], b"~"].concat().into(),
+        ..WatchCreate::default()
+    });
+    stream.send(
+        &WatchRequest {
+            create_request,
+            ..WatchRequest::default()
+        },
+        false,
+    );
+    stream.next::<WatchResponse>().await?;
+    let connections = connect_to_leader(endpoints, plan).await?;
+    let (start, duration) = (Instant::now(), plan.duration);
+    let seen = spawn_local(async move {
+        let mut delays = Latencies::new();
+        while let Some(WatchResponse { events, .. }) = stream.next().await? {
+            for kv in events.into_iter().flat_map(|event| event.kv) {
+                let Some(sent) = kv.value.first_chunk() else {
+                    return Ok(delays);
+                };
+                delays.record(start.elapsed() - Duration::from_nanos(u64::from_le_bytes(*sent)));
+            }
+        }
+        Outcome::Err("the watch has ended".into())
+    });
+    let puts = all(connections
+        .iter()
+        .cycle()
+        .take(plan.clients)
+        .cloned()
+        .enumerate()
+        .map(|(number, connection)| {
+            let key = Bytes::from([&key[..], number.to_string().as_bytes()].concat());
+            async move {
+                let mut count = 0;
+                while start.elapsed() < duration {
+                    let value = (start.elapsed().as_nanos() as u64)
+                        .to_le_bytes()
+                        .repeat(32)
+                        .into();
+                    ask::<()>(
+                        &connection,
+                        PUT,
+                        &PutRequest {
+                            key: key.clone(),
+                            value,
+                        },
+                    )
+                    .await?;
+                    count += 1;
+                }
+                Ok(count)
+            }
+        }))
+    .await?;
+    // An empty value ends the watch.
+    connections[0].store(&key, &Bytes::new(), None).await?;
+    Ok(Some(seen.await??)
+        .filter(|delays| delays.count() == puts.iter().sum::<u64>())
+        .ok_or("a put has no event")?)
+}

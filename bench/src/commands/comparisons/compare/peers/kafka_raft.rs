@@ -1,0 +1,160 @@
+//! Measures Kafka's Raft layer alone, using three instances of its `TestRaftServer`.
+//!
+//! That server accepts no client requests. The leader appends at a fixed rate and reports its own
+//! latency in whole milliseconds. The latency therefore excludes the client's round trip, which
+//! favours Kafka.
+
+use crate::commands::comparisons::compare::{Arguments, Loop, Row};
+use crate::measure::meter::Meter;
+use crate::systems::kafka::java;
+use crate::systems::processes::Processes;
+use std::error::Error;
+use std::time::Duration;
+use std::{fs, thread};
+
+/// The number of records that Kafka's leader appends per second.
+const RATE: f64 = 1000.0;
+
+/// The values of `controller.quorum.append.linger.ms` to measure (the default and zero), with their
+/// display names.
+const LINGERS_MS: [(u32, &str); 2] = [
+    (25, "kafka-raft (linger 25 ms)"),
+    (0, "kafka-raft (linger 0)"),
+];
+
+const NODES: u16 = 3;
+const BASE_PORT: u16 = 32_291;
+
+/// The warm-up time. Kafka's statistics cover the last minute, so a shorter wait would include JVM
+/// startup and the election.
+const WARM_UP: Duration = Duration::from_secs(65);
+
+/// The measurement time. It covers at least two of the reports that Kafka prints every five
+/// seconds.
+const MEASURED: Duration = Duration::from_secs(11);
+
+/// The throughput and latency that Kafka's test server reports about itself.
+#[derive(Debug, PartialEq)]
+struct ReportedStats {
+    bytes_per_s: f64,
+    p75_ms: f64,
+    p99_ms: f64,
+    p999_ms: f64,
+}
+
+/// Measures Kafka's Raft layer with each linger setting. Before each run, calls `ours` to measure
+/// Quorate at the same rate.
+pub(in crate::commands::comparisons::compare) fn kafka_raft(
+    arguments: &Arguments,
+    record_size: usize,
+    mut ours: impl FnMut(f64) -> Result<Vec<Row>, Box<dyn Error>>,
+) -> Result<Vec<Row>, Box<dyn Error>> {
+    let mut rows = Vec::new();
+    for linger in LINGERS_MS {
+        rows.extend(ours(RATE)?);
+        rows.push(measure(arguments, record_size, linger)?);
+    }
+    Ok(rows)
+}
+
+/// Runs the test servers with one linger setting and returns the leader's last reported statistics.
+fn measure(
+    arguments: &Arguments,
+    record_size: usize,
+    (linger_ms, name): (u32, &str),
+) -> Result<Row, Box<dyn Error>> {
+    let mut processes = Processes::new(&arguments.dir)?;
+    let ports = BASE_PORT..BASE_PORT + NODES;
+    let voters = (1..)
+        .zip(ports.clone())
+        .map(|(id, port)| format!("{id}@127.0.0.1:{port}"));
+    let voters = voters.collect::<Vec<_>>().join(",");
+    for (id, port) in (1..).zip(ports) {
+        let data = processes.directory().join(format!("node-{id}"));
+        fs::create_dir(&data)?;
+        let config = data.with_extension("properties");
+        let text = format!(
+            "process.roles=controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
+             listeners=CONTROLLER://127.0.0.1:{port}\ncontroller.listener.names=CONTROLLER\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT\nlog.dirs={}\n\
+             controller.quorum.append.linger.ms={linger_ms}\n",
+            data.display()
+        );
+        fs::write(&config, text)?;
+        let class = "kafka.tools.TestRaftServer";
+        let mut server = java(&arguments.peers_dir, "-Xmx512m", class)?;
+        server.arg("--config").arg(&config);
+        server.args(["--throughput", &RATE.to_string()]);
+        server.args(["--record-size", &record_size.to_string()]);
+        // The directory ID only needs to be unique.
+        server.arg(format!("--replica-directory-id=AAAAAAAAAAAAAAAAAAAA{id}A"));
+        processes.start(server)?;
+    }
+    thread::sleep(WARM_UP);
+    let meter = Meter::new(processes.ids(), &arguments.dir)?;
+    let before = meter.read()?;
+    thread::sleep(MEASURED);
+    let usage = meter.read()? - before;
+    let output = String::from_iter((0..NODES).map(|index| processes.cluster.log(index.into())));
+    let stats =
+        last_stats(&output).ok_or_else(|| format!("{name} printed no figures: {output}"))?;
+    let commits = RATE * MEASURED.as_secs_f64();
+    let load = Loop::Open(RATE);
+    Ok(Row {
+        name: name.to_owned(),
+        kind: load.name(),
+        load: load.value(),
+        record_size,
+        p50_us: None,
+        p75_us: Some(stats.p75_ms * 1e3),
+        p90_us: None,
+        p99_us: Some(stats.p99_ms * 1e3),
+        p999_us: Some(stats.p999_ms * 1e3),
+        p9999_us: None,
+        max_us: None,
+        commits_per_s: (stats.bytes_per_s / record_size as f64).round(),
+        servers_cpu_s_per_million: usage.servers_cpu_s / commits * 1e6,
+        client_cpu_s_per_million: 0.0,
+        disk_bytes_per_commit: usage.disk_bytes / commits,
+        disk_flushes_per_commit: usage.disk_flushes / commits,
+    })
+}
+
+/// Parses the last statistics line of the server output, such as "Throughput (bytes/second):
+/// 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999".
+fn last_stats(output: &str) -> Option<ReportedStats> {
+    let line = output
+        .lines()
+        .rev()
+        .find(|line| line.contains("Throughput"))?;
+    let (_, figures) = line.split_once("second): ")?;
+    let (bytes, latencies) = figures.split_once(", Latency (ms): ")?;
+    let mut words = latencies
+        .split([' ', ','])
+        .filter_map(|word| word.parse().ok());
+    Some(ReportedStats {
+        bytes_per_s: bytes.parse().ok()?,
+        p75_ms: words.next()?,
+        p99_ms: words.next()?,
+        p999_ms: words.next()?,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_figures_count() {
+        let output = "Throughput (bytes/second): 100.00, Latency (ms): 9.0 p75 9.0 p99 9.0 p999\n\
+                    Throughput (bytes/second): 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999";
+        let stats = ReportedStats {
+            bytes_per_s: 51_200.0,
+            p75_ms: 2.0,
+            p99_ms: 15.0,
+            p999_ms: 58.0,
+        };
+        assert_eq!(last_stats(output), Some(stats));
+        assert_eq!(last_stats("nothing yet"), None);
+    }
+}

@@ -1,0 +1,78 @@
+//! The full list and the backup. Each runs on its own thread, so that it does not delay the load
+//! generator.
+
+use super::link::{Endpoints, Link, range_of};
+use crate::measure::Outcome;
+use crate::measure::tasks::block_on;
+use quorate_etcd::api::messages::{Empty, RangeResponse, SnapshotResponse};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// The page size of a full list, matching that of a starting API server.
+const PAGE_KEYS: i64 = 10_000;
+const PAGE_LIMIT: Duration = Duration::from_secs(60);
+
+/// Runs `work` on a separate thread, connected to a follower if there is one. Dropping the future
+/// cancels the work.
+async fn on_own_thread<T: Send + 'static>(
+    endpoints: &Endpoints,
+    work: impl AsyncFnOnce(Link) -> Outcome<T> + Send + 'static,
+) -> Outcome<T> {
+    let follower = endpoints.leader().await.map_or(0, |leader| leader + 1);
+    let (endpoints, (_wanted, unwanted)) = (endpoints.clone(), oneshot::channel::<()>());
+    let thread = tokio::task::spawn_blocking(move || {
+        let mut link = Link::new(&endpoints, follower);
+        link.attempt_limit = PAGE_LIMIT;
+        let done = block_on(async {
+            tokio::select! {
+                done = work(link) => done,
+                _ = unwanted => Err("the run has ended".into()),
+            }
+        });
+        done.map_err(|error| error.to_string())
+    });
+    Ok(thread.await??)
+}
+
+/// Lists all prefixes at one revision, and returns the number of their keys.
+pub(super) async fn list(endpoints: &Endpoints, prefixes: [String; 4]) -> Outcome<u64> {
+    on_own_thread(endpoints, async move |link: Link| {
+        let (mut revision, mut total) = (0, 0);
+        for prefix in prefixes {
+            let (mut request, mut count, mut listed) = (range_of(&prefix), None, 0);
+            loop {
+                (request.limit, request.revision) = (PAGE_KEYS, revision);
+                let page: RangeResponse = link.call("KV/Range", &request).await?;
+                if revision == 0 {
+                    revision = page.header.unwrap_or_default().revision;
+                }
+                count = count.or(Some(page.count));
+                listed += page.kvs.len() as i64;
+                match page.kvs.last() {
+                    Some(last) if page.more => request.key = [&last.key[..], &[0]].concat().into(),
+                    _ => break,
+                }
+            }
+            if let Some(count) = count.filter(|count| *count != listed) {
+                return Err(format!("the pages of {prefix} have {listed} of {count} keys").into());
+            }
+            total += listed as u64;
+        }
+        Ok(total)
+    })
+    .await
+}
+
+/// Receives a backup without storing it, and returns its size.
+pub(super) async fn backup(endpoints: &Endpoints) -> Outcome<u64> {
+    on_own_thread(endpoints, async |link: Link| {
+        let mut stream = link.client().await?.open("Maintenance/Snapshot").await?;
+        stream.send(&Empty {}, true);
+        let mut bytes = 0;
+        while let Some(piece) = stream.next::<SnapshotResponse>().await? {
+            bytes += piece.blob.len() as u64;
+        }
+        Ok(bytes)
+    })
+    .await
+}

@@ -1,0 +1,400 @@
+//! Starts, monitors, kills and replaces the members of a cluster that the benchmark runs itself.
+
+use super::arguments::{ETCD_SETTINGS, Own, System};
+use super::link::{Endpoints, greet, member_id};
+use crate::clients::grpc;
+use crate::measure::Outcome;
+use crate::measure::meter::{Meter, number_after};
+use crate::systems::disks::Volumes;
+use crate::systems::processes::{Processes, peer_file};
+use crate::systems::site::Site;
+use quorate_client::ListenerKind;
+use quorate_etcd::api::messages::{Done, Empty, MemberListResponse, RangeRequest};
+use quorate_etcd::tls::Files;
+use rustix::process::Signal;
+use std::cell::{Cell, RefCell};
+use std::ffi::OsString;
+use std::fs;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+const PEER_PORT_DISTANCE: u16 = 100;
+const POLL: Duration = Duration::from_millis(50);
+const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
+
+/// The minimum free memory and free disk space. The run aborts if either falls below this.
+const RESERVE_BYTES: f64 = 1e9;
+
+const LIST: &str = "/etcdserverpb.Cluster/MemberList";
+const ADD: &str = "/etcdserverpb.Cluster/MemberAdd";
+const REMOVE: &str = "/etcdserverpb.Cluster/MemberRemove";
+const PROMOTE: &str = "/etcdserverpb.Cluster/MemberPromote";
+
+#[derive(prost::Message)]
+struct MemberAdd {
+    #[prost(string, repeated, tag = "1")]
+    peer_urls: Vec<String>,
+    #[prost(bool, tag = "2")]
+    is_learner: bool,
+}
+
+/// The request of MemberRemove and of MemberPromote.
+#[derive(prost::Message)]
+struct MemberId {
+    #[prost(uint64, tag = "1")]
+    id: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Member {
+    /// The member's index in the process list, which also determines its name and ports.
+    number: u16,
+    volume: usize,
+    /// The peer address advertised to the other members.
+    peer: SocketAddr,
+}
+
+/// The member that the run kills.
+pub(super) struct Lost {
+    member: Member,
+    id: u64,
+}
+
+pub(super) struct Members {
+    system: System,
+    program: PathBuf,
+    flags: Vec<String>,
+    site: Site,
+    running: RefCell<Vec<Member>>,
+    /// The last error of the operation being retried, reported if the run times out.
+    pub(super) last_error: Cell<Option<String>>,
+    /// The member processes. They are declared before the volumes so that they are dropped first.
+    processes: RefCell<Processes>,
+    _volumes: Option<Volumes>,
+}
+
+fn program(own: &Own) -> Outcome<PathBuf> {
+    let program = match (&own.program, own.system) {
+        (Some(program), _) => program.clone(),
+        (None, System::Etcd) => peer_file(&own.peers_dir, "etcd")?,
+        (None, System::QuorateEtcd) => std::env::current_exe()?.with_file_name("quorate-etcd"),
+    };
+    let advice = "Build it with `cargo build --release -p quorate-etcd`, or correct --program";
+    match program.exists() {
+        true => Ok(program.canonicalize()?),
+        false => Err(format!("{} does not exist. {advice}", program.display()).into()),
+    }
+}
+
+impl Members {
+    pub(super) fn start(own: &Own, quota_bytes: u64) -> Outcome<Self> {
+        let program = program(own)?;
+        let mut flags = vec![
+            format!("--quota-backend-bytes={quota_bytes}"),
+            "--watch-progress-notify-interval=5s".to_owned(),
+            "--log-level=error".to_owned(),
+        ];
+        if own.system == System::Etcd {
+            flags.extend(ETCD_SETTINGS.map(|(flag, _)| flag.to_owned()));
+        }
+        flags.extend_from_slice(&own.member_flag);
+        let volumes = own.on_volumes.then(|| Volumes::new(&own.volumes, &own.dir));
+        let volumes = volumes.transpose()?;
+        let site = volumes.as_ref().map_or_else(Site::default, |volumes| Site {
+            volumes: volumes.paths(),
+            delay: Duration::from_micros(own.round_trip_us) / 2,
+        });
+        let members = Self {
+            system: own.system,
+            program,
+            flags,
+            site,
+            running: RefCell::default(),
+            last_error: Cell::default(),
+            processes: RefCell::new(Processes::new(&own.dir)?),
+            _volumes: volumes,
+        };
+        let all = (0..own.members).map(|number| members.plan(number, number.into()));
+        let all = all.collect::<Outcome<Vec<_>>>()?;
+        for member in &all {
+            members.launch(*member, &all, "new")?;
+        }
+        Ok(members)
+    }
+
+    fn plan(&self, number: u16, volume: usize) -> Outcome<Member> {
+        Ok(Member {
+            number,
+            volume,
+            peer: self.site.peer_address(self.peer_port(number))?,
+        })
+    }
+
+    fn base_port(&self) -> u16 {
+        self.processes.borrow().cluster.base_port()
+    }
+
+    fn peer_port(&self, number: u16) -> u16 {
+        self.base_port() + PEER_PORT_DISTANCE + number
+    }
+
+    fn address(&self, member: Member) -> String {
+        format!("127.0.0.1:{}", self.base_port() + member.number)
+    }
+
+    fn volume(&self, index: usize) -> PathBuf {
+        let processes = self.processes.borrow();
+        self.site.dir(index, processes.directory()).to_owned()
+    }
+
+    fn data_dir(&self, member: Member) -> PathBuf {
+        self.volume(member.volume).join(member.name())
+    }
+
+    fn launch(&self, member: Member, all: &[Member], state: &str) -> Outcome<()> {
+        let cluster = Vec::from_iter(all.iter().map(|one| one.name() + "=" + &one.peer_url()));
+        let client = format!("http://{}", self.address(member));
+        let peer = format!("http://127.0.0.1:{}", self.peer_port(member.number));
+        let mut command = Command::new(&self.program);
+        command.args(["--name", &member.name()]);
+        command.arg("--data-dir").arg(self.data_dir(member));
+        command.args(["--listen-client-urls", &client]);
+        command.args(["--advertise-client-urls", &client]);
+        command.args(["--listen-peer-urls", &peer]);
+        command.args(["--initial-advertise-peer-urls", &member.peer_url()]);
+        command.args(["--initial-cluster", &cluster.join(",")]);
+        command.args(["--initial-cluster-state", state]);
+        command.args(&self.flags);
+        self.processes.borrow_mut().start(command)?;
+        self.running.borrow_mut().push(member);
+        Ok(())
+    }
+
+    fn running(&self) -> Vec<Member> {
+        self.running.borrow().clone()
+    }
+
+    pub(super) fn endpoints(&self) -> Endpoints {
+        Endpoints {
+            urls: Vec::from_iter(self.running().into_iter().map(|one| self.address(one))),
+            tls: Files::default(),
+        }
+    }
+
+    /// Retries `step` until it succeeds. Only the run's overall time limit bounds the wait.
+    async fn until<T>(&self, step: impl AsyncFn() -> Outcome<T>) -> T {
+        loop {
+            match timeout(ATTEMPT_LIMIT, step()).await {
+                Ok(Ok(result)) => {
+                    self.last_error.set(None);
+                    return result;
+                }
+                Ok(Err(error)) => self.last_error.set(Some(error.to_string())),
+                Err(_) => self.last_error.set(Some("no response".to_owned())),
+            }
+            sleep(POLL).await;
+        }
+    }
+
+    /// Returns the ID of `member`, or an error if it is still a learner or cannot serve a
+    /// linearizable read.
+    async fn voter_id(&self, member: Member) -> Outcome<u64> {
+        let (client, status) = greet(&self.address(member), &Files::default()).await?;
+        if status.is_learner {
+            return Err(format!("{} is still a learner", member.name()).into());
+        }
+        let read = RangeRequest {
+            key: "health".into(),
+            ..RangeRequest::default()
+        };
+        client.call::<Done>("KV/Range", &read).await?;
+        Ok(member_id(&status))
+    }
+
+    pub(super) async fn wait_until_ready(&self) {
+        for member in self.running() {
+            self.until(async || self.voter_id(member).await).await;
+        }
+    }
+
+    /// Waits up to a few seconds for the members to finish their background writes.
+    pub(super) fn settle(&self) -> Outcome<()> {
+        Meter::new(self.processes.borrow().ids(), &self.volume(0))?.wait_until_idle()
+    }
+
+    /// Returns the average bytes written to disk per member, or `None` if the file system has no
+    /// block device statistics.
+    pub(super) fn disk_bytes(&self) -> Option<f64> {
+        let members = self.running.borrow().len();
+        let of_disk = |index| {
+            let usage = Meter::new(Vec::new(), &self.volume(index)).ok()?.read();
+            Some(usage.ok()?.disk_bytes)
+        };
+        let disks = self.site.volumes.len().clamp(1, members);
+        Some((0..disks).map(of_disk).sum::<Option<f64>>()? / members as f64)
+    }
+
+    /// Returns the file name of the first member's newest snapshot, which is empty if it has none.
+    pub(super) fn newest_snapshot(&self) -> OsString {
+        let (dir, extension) = match self.system {
+            System::QuorateEtcd => ("member/wal/__cluster_metadata-0", "checkpoint"),
+            System::Etcd => ("member/snap", "snap"),
+        };
+        let entries = self
+            .data_dir(self.running()[0])
+            .join(dir)
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
+        let snapshots =
+            entries.filter(|entry| entry.path().extension() == Some(extension.as_ref()));
+        snapshots
+            .map(|entry| entry.file_name())
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Returns the largest resident and anonymous memory sizes among the members, in MiB.
+    ///
+    /// Fails if a member has exited, or if the machine is running out of memory or disk space.
+    pub(super) fn inspect(&self) -> Outcome<[f64; 2]> {
+        let (processes, mut largest) = (self.processes.borrow(), [0.0_f64; 2]);
+        let ids = processes.ids();
+        for member in self.running() {
+            let status =
+                fs::read_to_string(format!("/proc/{}/status", ids[member.number as usize]))?;
+            for (largest, name) in largest.iter_mut().zip(["VmRSS:", "RssAnon:"]) {
+                let Ok(kib) = number_after(&status, name) else {
+                    return processes
+                        .cluster
+                        .fail(&format!("member {} has ended", member.name()));
+                };
+                *largest = largest.max(kib / 1024.0);
+            }
+        }
+        let memory = number_after(&fs::read_to_string("/proc/meminfo")?, "MemAvailable:")? * 1024.0;
+        let disk = rustix::fs::statvfs(self.volume(0))?;
+        let disk = disk.f_bavail as f64 * disk.f_frsize as f64;
+        for (left, name) in [(memory, "memory"), (disk, "disk space")] {
+            if left < RESERVE_BYTES {
+                return Err(
+                    format!("less than 1 GB of {name} is left. Use a smaller store").into(),
+                );
+            }
+        }
+        Ok(largest)
+    }
+
+    /// Waits for a leader and returns it as the member to kill.
+    pub(super) async fn leader(&self) -> Lost {
+        self.until(async || {
+            let index = self.endpoints().leader().await.ok_or("no member leads")?;
+            let member = self.running()[index];
+            let id = self.voter_id(member).await?;
+            Ok(Lost { member, id })
+        })
+        .await
+    }
+
+    pub(super) fn kill(&self, lost: &Lost) -> Outcome<()> {
+        let number = lost.member.number;
+        self.running.borrow_mut().retain(|one| one.number != number);
+        let processes = self.processes.borrow();
+        processes.cluster.signal(number.into(), Signal::KILL)
+    }
+
+    /// Deletes the killed member's data, to free its volume for the replacement.
+    pub(super) async fn erase(&self, lost: &Lost) -> Outcome<()> {
+        let dir = self.data_dir(lost.member);
+        Ok(tokio::task::spawn_blocking(|| fs::remove_dir_all(dir)).await??)
+    }
+
+    /// Replaces the killed member with an empty one, and waits until the new member is a voter and
+    /// serves reads.
+    pub(super) async fn replace(&self, lost: &Lost) -> Outcome<()> {
+        let number = self.processes.borrow().ids().len() as u16;
+        let new = self.plan(number, lost.member.volume)?;
+        let all = [self.running(), vec![new]].concat();
+        match self.system {
+            System::Etcd => {
+                let survivor = self.address(all[0]);
+                let id = self
+                    .until(async || swap(&survivor, lost.id, new).await)
+                    .await;
+                self.launch(new, &all, "existing")?;
+                self.until(async || promote(&survivor, id).await).await;
+            }
+            System::QuorateEtcd => {
+                self.launch(new, &all, "existing")?;
+                self.until(async || self.reassign(&all).await).await;
+            }
+        }
+        self.until(async || self.voter_id(new).await).await;
+        Ok(())
+    }
+
+    /// Requests that `all` become the voters. Returns an error until the reassignment has
+    /// completed, so that the caller can poll it.
+    async fn reassign(&self, all: &[Member]) -> Outcome<()> {
+        let id = |member: &Member| quorate_etcd::state::ids::node_id(&member.name());
+        let ids = Vec::from_iter(all.iter().map(id));
+        let peer = [("127.0.0.1".to_owned(), self.peer_port(all[0].number))];
+        let mut client = quorate_client::Client::connect(&peer, ListenerKind::Controller).await?;
+        let info = client.quorum_info().await?;
+        if info.target_voters.is_empty() {
+            if info.voters.iter().all(|voter| ids.contains(&voter.id)) {
+                return Ok(());
+            }
+            client.reassign_voters(Some(&ids)).await?;
+        }
+        Err("the new member has not caught up".into())
+    }
+}
+
+impl Member {
+    fn name(self) -> String {
+        format!("m{}", self.number)
+    }
+
+    fn peer_url(self) -> String {
+        format!("http://{}", self.peer)
+    }
+}
+
+/// Removes the etcd member `old`, adds `new` as a learner, and returns the learner's ID. Safe to
+/// retry.
+async fn swap(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
+    let (connection, peer_urls) = (grpc::connect(survivor).await?, vec![new.peer_url()]);
+    loop {
+        let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
+        if let Some(added) = list.members.iter().find(|one| one.peer_urls == peer_urls) {
+            return Ok(added.id);
+        }
+        if list.members.iter().any(|one| one.id == old) {
+            grpc::ask::<()>(&connection, REMOVE, &MemberId { id: old }).await?;
+        }
+        let request = MemberAdd {
+            peer_urls: peer_urls.clone(),
+            is_learner: true,
+        };
+        grpc::ask::<()>(&connection, ADD, &request).await?;
+    }
+}
+
+/// Promotes an etcd learner to a voter. Fails until the learner has caught up.
+async fn promote(survivor: &str, id: u64) -> Outcome<()> {
+    let connection = grpc::connect(survivor).await?;
+    let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
+    match list
+        .members
+        .iter()
+        .any(|one| one.id == id && !one.is_learner)
+    {
+        true => Ok(()),
+        false => grpc::ask(&connection, PROMOTE, &MemberId { id }).await,
+    }
+}

@@ -1,0 +1,113 @@
+//! Writes the timeline of a run, or the steps of a search, as a CSV file and a plot.
+
+use super::figures::Figures;
+use super::record::{Record, Span, spread};
+use crate::measure::Outcome;
+use crate::measure::plot::{self, Labels, Series};
+use crate::measure::table::write_rows;
+use serde::Serialize;
+use std::path::Path;
+use std::time::Duration;
+
+/// Statistics for the calls scheduled within one second of the run.
+#[derive(Serialize)]
+struct Second {
+    second: u64,
+    phase: &'static str,
+    writes: usize,
+    write_p50_ms: Option<f64>,
+    write_p99_ms: Option<f64>,
+    write_max_ms: Option<f64>,
+    watch_p99_ms: Option<f64>,
+    watch_max_ms: Option<f64>,
+    late_max_ms: Option<f64>,
+    memory_mib: Option<f64>,
+}
+
+fn seconds(record: &Record) -> Vec<Second> {
+    let count = record
+        .starts
+        .last()
+        .map_or(0, |last| last.planned.as_secs() + 1);
+    let by_second = |spans: &[Span]| {
+        let mut all = vec![Vec::new(); count as usize];
+        for span in spans.iter().filter(|span| span.planned.as_secs() < count) {
+            all[span.planned.as_secs() as usize].push(*span);
+        }
+        all
+    };
+    let [writes, deliveries, starts] =
+        [&record.writes, &record.deliveries, &record.starts].map(|spans| by_second(spans));
+    let row = |second: u64| {
+        let (index, middle) = (second as usize, Duration::from_millis(second * 1000 + 500));
+        let [write_p50_ms, write_p99_ms, write_max_ms] = spread(&writes[index]);
+        let [_, watch_p99_ms, watch_max_ms] = spread(&deliveries[index]);
+        let phase = record.phases.iter().rfind(|(at, _)| *at <= middle);
+        let memory = record.memory.iter().rfind(|(at, _)| *at <= middle);
+        Second {
+            second,
+            phase: phase.map_or("warm-up", |(_, name)| name),
+            writes: writes[index].len(),
+            write_p50_ms,
+            write_p99_ms,
+            write_max_ms,
+            watch_p99_ms,
+            watch_max_ms,
+            late_max_ms: spread(&starts[index])[2],
+            memory_mib: memory.map(|(_, sizes)| sizes[0].round()),
+        }
+    };
+    (0..count).map(row).collect()
+}
+
+fn line<T>(name: &str, rows: &[T], point: impl Fn(&T) -> (f64, Option<f64>)) -> Series {
+    let points = rows.iter().map(point).filter_map(|(x, y)| Some((x, y?)));
+    (name.to_owned(), points.collect())
+}
+
+pub(super) fn write_run(out: &str, figures: &Figures, record: &Record) -> Outcome<()> {
+    let rows = seconds(record);
+    write_rows(Path::new(&format!("{out}.csv")), &rows)?;
+    let line = |name, y: fn(&Second) -> Option<f64>| {
+        line(name, &rows, |row| (row.second as f64 + 0.5, y(row)))
+    };
+    let lines = [
+        line("writes: p99", |row| row.write_p99_ms),
+        line("writes: max", |row| row.write_max_ms),
+        line("watch delay: p99", |row| row.watch_p99_ms),
+        line("writes: p50", |row| row.write_p50_ms),
+        line("delay of the generator: max", |row| row.late_max_ms),
+    ];
+    let words = Labels {
+        caption: &format!(
+            "Latency of {} over time, with {} nodes",
+            figures.system, figures.nodes
+        ),
+        x: "planned time, s",
+        y: "ms",
+    };
+    let phases = record.phases.iter();
+    let phases = Vec::from_iter(phases.map(|(at, name)| (at.as_secs_f64(), (*name).to_owned())));
+    plot::lines_over_time(Path::new(&format!("{out}.svg")), &words, &lines, &phases)
+}
+
+pub(super) fn write_search(out: &str, steps: &[Figures]) -> Outcome<()> {
+    write_rows(Path::new(&format!("{out}.csv")), steps)?;
+    let line = |name, y: fn(&Figures) -> Option<f64>| {
+        line(name, steps, |step| (step.nodes.into(), y(step)))
+    };
+    let lines = [
+        line("writes", |step| step.write_p99_ms),
+        line("watch delay", |step| step.watch_p99_ms),
+        line("delay of the generator", |step| step.late_p99_ms),
+    ];
+    let words = Labels {
+        caption: &format!(
+            "Latency of {} by cluster size",
+            steps.first().map_or("", |step| &step.system)
+        ),
+        x: "nodes",
+        y: "p99, ms",
+    };
+    plot::lines(Path::new(&format!("{out}.svg")), &words, &lines)
+}

@@ -1,0 +1,156 @@
+//! The `rivals` benchmark, which gives the headline figures of the reports.
+//!
+//! `systems` starts each system with its clients, and `sweep` has the method. `aeron` and
+//! `zookeeper` run the Java drivers in `bench/peers`. `fsync` checks that a system flushes before
+//! it acknowledges. `delivery` and `tools` compare the systems that speak Kafka's protocol.
+
+mod delivery;
+mod fsync;
+mod loads;
+mod systems;
+mod tools;
+
+use crate::measure::latency::HistogramLog;
+use crate::measure::sweep::summary::{Load, Summary};
+use crate::measure::sweep::{Method, Subject, Sweep};
+use crate::measure::{Outcome, output, table};
+use crate::systems::disks::Choice;
+use crate::systems::site::Site;
+use std::path::PathBuf;
+use systems::{Running, Sources, System};
+
+#[derive(clap::Args)]
+#[command(mut_group("Choice", |group| group.requires("on_volumes")))]
+pub(crate) struct Arguments {
+    /// Systems to start
+    #[arg(long, value_delimiter = ',', default_value = "floor,quorate,aeron")]
+    systems: Vec<System>,
+    /// What to measure
+    #[arg(long, default_value = "commits")]
+    measure: Measure,
+    #[command(flatten)]
+    method: Method,
+    /// Measure only these loads: commits in flight (1024), the same on several connections (64x16),
+    /// or an offered rate (5000/s)
+    #[arg(long, value_delimiter = ',', value_parser = loads::parse, conflicts_with = "rates")]
+    loads: Option<Vec<Load>>,
+    /// Number of connections under an offered load
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=16))]
+    connections: u8,
+    /// Duration of the load that each system in Java gets first. The others get a tenth of it
+    #[arg(long, default_value_t = 60, value_name = "SECONDS")]
+    warmup_seconds: u16,
+    /// Number of records for `--measure tools`
+    #[arg(long, default_value_t = 300_000, value_parser = clap::value_parser!(u32).range(1000..))]
+    records: u32,
+    /// Write the histogram of each run to this file, in HdrHistogram's log format
+    #[arg(long, value_name = "FILE")]
+    histograms: Option<PathBuf>,
+    #[command(flatten)]
+    sources: Sources,
+    /// Give each node a volume of its own. Modelled volumes keep up to 6 GiB each in memory, so
+    /// shorten the run with --loads or --seconds
+    #[arg(long)]
+    on_volumes: bool,
+    #[command(flatten)]
+    volumes: Choice,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+enum Measure {
+    /// Commit latency by offered load, and closed loops
+    Commits,
+    /// Latency from producer to consumer by offered load, for Quorate and Kafka
+    Delivery,
+    /// Kafka's own three performance tools, for Quorate and Kafka
+    Tools,
+    /// Whether a commit waits for the flushes of a majority. This needs root
+    Fsync,
+}
+
+impl Arguments {
+    /// Rejects flags that a measurement or a system would ignore.
+    fn check(&self) -> Result<(), &'static str> {
+        let has_relay = |system: &System| matches!(system, System::Quorate | System::Baseline);
+        let is_delayed = self.sources.client_round_trip_us > 0;
+        if is_delayed && !self.systems.iter().all(has_relay) {
+            return Err("--client-round-trip-us allows only quorate and baseline among --systems");
+        }
+        if self.measure != Measure::Commits && self.loads.is_some() {
+            return Err("--loads needs --measure commits");
+        }
+        if self.measure == Measure::Fsync && (self.on_volumes || is_delayed) {
+            return Err("--measure fsync takes neither --on-volumes nor --client-round-trip-us");
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    arguments.check()?;
+    // Fail now, and not after the run.
+    let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    let Arguments {
+        systems,
+        sources,
+        method,
+        json,
+        ..
+    } = arguments;
+    if arguments.measure == Measure::Fsync {
+        return fsync::run(systems, sources, *json);
+    }
+    let mut running = Running::default();
+    for system in systems {
+        let site = if arguments.on_volumes {
+            running.add_volumes(&arguments.volumes, &sources.dir)?
+        } else {
+            Site::default()
+        };
+        running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
+    }
+    if arguments.measure != Measure::Commits && running.topics.is_empty() {
+        return Err("this measurement needs quorate or kafka among --systems".into());
+    }
+    if arguments.measure == Measure::Tools {
+        return tools::run(
+            &running.topics,
+            &sources.peers_dir,
+            arguments.records,
+            method.rounds,
+            *json,
+        );
+    }
+    let mut sweep = Sweep::new(method);
+    sweep.histograms = histograms;
+    sweep.expects_overload = true;
+    if arguments.measure == Measure::Delivery {
+        let subjects = running
+            .topics
+            .iter()
+            .map(|topic| Subject::new(topic.system, |plan| delivery::run(topic, plan)));
+        let subjects = Vec::from_iter(subjects);
+        // A discarded pass warms up the path to the consumer.
+        let once = Method {
+            rounds: 1,
+            ..method.clone()
+        };
+        Sweep::new(&once).open(&subjects, arguments.connections.into())?;
+        sweep.open(&subjects, arguments.connections.into())?;
+    } else {
+        let connections = arguments.connections.into();
+        let all = loads::all(&method.rates, connections);
+        let chosen = arguments.loads.as_ref().unwrap_or(&all);
+        loads::run(&mut sweep, &running.subjects, chosen, connections)?;
+    }
+    let summary = Summary(&sweep.runs);
+    output::print_line(*json, table::markdown(&summary.table()));
+    let cpu_table = summary.cpu_table();
+    if cpu_table.len() > 1 {
+        output::print_line(*json, table::markdown(&cpu_table));
+    }
+    output::finish(*json, &sweep.runs)
+}

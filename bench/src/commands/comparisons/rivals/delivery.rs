@@ -1,0 +1,54 @@
+//! Measures the time from the moment at which a record is due until a waiting consumer has it.
+
+use super::systems::Topic;
+use crate::clients::consumer::Consumer;
+use crate::clients::{leader, load};
+use crate::measure::{Latencies, Outcome, Plan};
+use quorate_raft::Offset;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::{Duration, Instant};
+use std::{io, thread};
+
+pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
+    let leader = leader::find(&topic.servers, topic.name)?;
+    let probe = load::commits(
+        &leader,
+        &Plan {
+            warm_up: Duration::ZERO,
+            ..Plan::one_client(0.05)
+        },
+    )?;
+    let mut consumer = Consumer::connect(&leader.address, 32 << 20)?;
+    consumer.topic = topic.name;
+    consumer.next = Offset(
+        probe
+            .last()
+            .ok_or("the leader commits nothing")?
+            .base_offset,
+    );
+    consumer.wait_ms = 100;
+    let last_offset = AtomicI64::new(i64::MAX);
+    thread::scope(|scope| {
+        let reader = scope.spawn(|| {
+            // The end offset of each response, with the time of its arrival.
+            let mut arrivals = Vec::new();
+            while consumer.next.0 <= last_offset.load(Ordering::Relaxed) {
+                consumer.request()?;
+                consumer.receive()?;
+                arrivals.push((consumer.next.0, Instant::now()));
+            }
+            io::Result::Ok(arrivals)
+        });
+        let commits = load::commits(&leader, plan);
+        let last = commits.as_ref().ok().and_then(|commits| commits.last());
+        last_offset.store(last.map_or(-1, |last| last.base_offset), Ordering::Relaxed);
+        let arrivals = reader.join().map_err(|_| "the consumer panicked")??;
+        let mut latencies = Latencies::new();
+        for commit in commits? {
+            let (_, arrival) =
+                arrivals[arrivals.partition_point(|(end, _)| *end <= commit.base_offset)];
+            latencies.record(arrival - commit.start);
+        }
+        Ok(latencies)
+    })
+}

@@ -1,0 +1,210 @@
+//! The `failover` benchmark, which measures the time from a leader's failure to the first commit
+//! under a new leader.
+//!
+//! Three voters run with default timeouts. Each has a client that produces continuously and is
+//! rejected unless its voter is the leader. The measured time includes the election, the
+//! LeaderChange record, and the client's own commit. Each round uses a fresh quorum, because voters
+//! lengthen their timeout after several leaders have gone silent.
+
+use crate::clients::CommitOne;
+use crate::clients::key_calls::connect;
+use crate::clients::load::batch;
+use crate::clients::writers::Writers;
+use crate::commands::comparisons::compare::peers;
+use crate::measure::{Latencies, output};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use clap::ValueEnum;
+use rustix::process::Signal;
+use serde::Serialize;
+use std::error::Error;
+use std::time::{Duration, Instant};
+
+/// Size of a record's value.
+const RECORD_BYTES: usize = 256;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Faults of the leader
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "kill,term,stop,partition,transfer"
+    )]
+    fault: Vec<Fault>,
+    /// Number of rounds for each fault
+    #[arg(long, default_value_t = 50)]
+    rounds: usize,
+    /// The client that commits. Real clients take only the faults kill, stop and partition
+    #[arg(long, default_value = "each")]
+    client: Caller,
+    /// Additional setting of librdkafka. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    client_set: Vec<String>,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Keep the data and logs of the voters
+    #[arg(long)]
+    keep: bool,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[serde(rename_all = "lowercase")]
+enum Fault {
+    /// SIGKILL: the process ends at once
+    Kill,
+    /// SIGTERM: the leader hands over
+    Term,
+    /// SIGSTOP: the process is suspended
+    Stop,
+    /// The leader cannot reach the other voters, but clients can reach all voters
+    Partition,
+    /// No fault: an operator moves leadership. Measured from the last commit of the old leader
+    Transfer,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Caller {
+    /// A bare connection to each voter, which shows the time of the quorum alone
+    Each,
+    /// quorate-client with its defaults
+    Quorate,
+    /// librdkafka. Build with `--features peers`
+    Librdkafka,
+}
+
+/// The failover times measured for one kind of fault.
+#[derive(Debug, Serialize)]
+struct Figures {
+    fault: Fault,
+    rounds: u64,
+    p50_ms: f64,
+    p99_ms: f64,
+    max_ms: f64,
+}
+
+/// Measures each fault and prints the figures.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if arguments.rounds == 0 {
+        return Err("--rounds: at least 1".into());
+    }
+    let mut all = Vec::new();
+    for &fault in &arguments.fault {
+        let figures = Figures::of(fault, &measure(arguments, fault)?);
+        output::print_line(arguments.json, figures.text());
+        all.push(figures);
+    }
+    output::finish(arguments.json, &all)
+}
+
+fn measure(arguments: &Arguments, fault: Fault) -> Result<Latencies, Box<dyn Error>> {
+    let mut latencies = Latencies::new();
+    for round in 1..=arguments.rounds {
+        // Use relays only for partitions, because a relay would accept connections for a dead
+        // voter.
+        let mut quorum = Quorum::start(&Setup {
+            is_relayed: fault == Fault::Partition,
+            is_kept: arguments.keep,
+            ..arguments.home.setup()
+        })?;
+        let leader = quorum.wait_until_quiet()?;
+        let latency = match arguments.client {
+            Caller::Each => at_each_voter(&mut quorum, leader, fault),
+            Caller::Quorate => by_client(own_client(&quorum)?, &mut quorum, leader, fault),
+            Caller::Librdkafka => by_client(
+                peers::producer(&quorum.servers(), &arguments.client_set)?,
+                &mut quorum,
+                leader,
+                fault,
+            ),
+        }?;
+        latencies.record(latency);
+        eprintln!(
+            "{fault:?}, round {round} of {}: {latency:.1?}",
+            arguments.rounds
+        );
+    }
+    Ok(latencies)
+}
+
+fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Result<Instant, Box<dyn Error>> {
+    let start = Instant::now();
+    match fault {
+        Fault::Kill => quorum.signal(leader, Signal::KILL)?,
+        Fault::Term => quorum.signal(leader, Signal::TERM)?,
+        Fault::Stop => quorum.signal(leader, Signal::STOP)?,
+        Fault::Partition => quorum.cut_off(leader),
+        Fault::Transfer => quorum.start_transfer(leader)?,
+    }
+    Ok(start)
+}
+
+fn at_each_voter(
+    quorum: &mut Quorum,
+    leader: i32,
+    fault: Fault,
+) -> Result<Duration, Box<dyn Error>> {
+    let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
+    writers.wait_for_commit_of(leader)?;
+    let mut start = cause(quorum, leader, fault)?;
+    let change = writers.next_change_from(leader, start)?;
+    if fault == Fault::Transfer {
+        start = change.last_before;
+        quorum.repair(leader)?;
+    }
+    Ok(change.at - start)
+}
+
+fn by_client(
+    mut commit: CommitOne,
+    quorum: &mut Quorum,
+    leader: i32,
+    fault: Fault,
+) -> Result<Duration, Box<dyn Error>> {
+    if matches!(fault, Fault::Term | Fault::Transfer) {
+        return Err("this --client needs --fault with kill, stop or partition".into());
+    }
+    (0..100).try_for_each(|_| commit())?;
+    let start = cause(quorum, leader, fault)?;
+    // Let the fault take effect, so that the old leader cannot commit the record.
+    std::thread::sleep(Duration::from_millis(5));
+    commit()?;
+    Ok(start.elapsed())
+}
+
+fn own_client(quorum: &Quorum) -> Result<CommitOne, Box<dyn Error>> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let mut client = runtime.block_on(connect(quorum))?;
+    Ok(Box::new(move || {
+        runtime.block_on(client.produce(batch(RECORD_BYTES)?.into()))?;
+        Ok(())
+    }))
+}
+
+impl Figures {
+    fn of(fault: Fault, latencies: &Latencies) -> Self {
+        let ms = |us: f64| (us / 100.0).round() / 10.0;
+        Self {
+            fault,
+            rounds: latencies.count(),
+            p50_ms: ms(latencies.quantile_us(0.5)),
+            p99_ms: ms(latencies.quantile_us(0.99)),
+            max_ms: ms(latencies.max_us()),
+        }
+    }
+
+    fn text(&self) -> String {
+        let Self {
+            fault,
+            rounds,
+            p50_ms,
+            p99_ms,
+            max_ms,
+        } = self;
+        format!("{fault:?}, {rounds} rounds: p50 {p50_ms} ms, p99 {p99_ms} ms, max {max_ms} ms")
+    }
+}

@@ -1,0 +1,230 @@
+//! The `reading` benchmark, in which a consumer reads an uncached log at full speed while one
+//! client commits.
+//!
+//! Reading the same files directly gives the speed of the disk. A second baseline uses `O_DIRECT`
+//! and huge pages, which some virtual disks serve much faster.
+//!
+//! The floor does the consumer's work without a node: it reads at half the disk's speed and sends
+//! the data through a socket at the lowest priority. This shows how much that work alone affects
+//! commits.
+
+use crate::clients::consumer::Consumer;
+use crate::clients::leader::Leader;
+use crate::clients::reader::fill;
+use crate::clients::{TOPIC, load};
+use crate::measure::latency::median;
+use crate::measure::{Latencies, Plan, output};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use quorate_ring::{AlignedBuf, run_only_when_idle};
+use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
+use rustix::fs::{Advice, fadvise};
+use serde::Serialize;
+use std::error::Error;
+use std::fs::{self, File};
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::path::PathBuf;
+use std::thread;
+use std::time::{Duration, Instant};
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Size of the log
+    #[arg(long, default_value_t = 5000)]
+    megabytes: u64,
+    /// Round trips of the consumer. It waits this long before each Fetch
+    #[arg(long, value_delimiter = ',', default_value = "0,50")]
+    round_trip_ms: Vec<u64>,
+    /// The consumer's max.partition.fetch.bytes
+    #[arg(long, default_value_t = 50 << 20)]
+    fetch_bytes: i32,
+    /// Number of reads of the whole log by each reader
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The results for one reader, as medians over all rounds.
+#[derive(Serialize)]
+struct Row {
+    /// The consumer's simulated round-trip time, or `None` for the baseline that bypasses the node.
+    round_trip_ms: Option<u64>,
+    mb_per_s: f64,
+    disk_mb_per_s: f64,
+    direct_mb_per_s: f64,
+    speed_ratio: f64,
+    quiet_p99_us: f64,
+    p99_us: f64,
+    p99_ratio: f64,
+    p50_ratio: f64,
+    p98_ratio: f64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    // As in production, the thread that reads may use another CPU than the raft thread.
+    let quorum = Quorum::start(&Setup {
+        is_unpinned: true,
+        ..arguments.home.setup()
+    })?;
+    quorum.wait_until_stable()?;
+    let bytes = arguments.megabytes * 1_000_000;
+    fill(&quorum.servers(), TOPIC, bytes, 500)?;
+    let files = fs::read_dir(quorum.log_dir(quorum.wait_until_quiet()?))?
+        .flatten()
+        .map(|file| file.path());
+    let mut files: Vec<_> = files
+        .filter(|path| path.extension().is_some_and(|end| end == "log"))
+        .collect();
+    files.sort();
+    let leader = quorum.leader()?;
+    let trips = arguments.round_trip_ms.iter().copied();
+    let readers: Vec<_> = trips.map(Some).chain([None]).collect();
+    let mut rounds = vec![Vec::new(); readers.len()];
+    for _ in 0..arguments.rounds {
+        evict_from_cache(&files)?;
+        let disk = read_files(&files, OpenMode::Read, 1 << 20, |_| Ok(()))?;
+        evict_from_cache(&files)?;
+        let direct = read_files(&files, OpenMode::ReadDirect, 1 << 20, |_| Ok(()))?;
+        for (reader, rounds) in readers.iter().zip(&mut rounds) {
+            evict_from_cache(&files)?;
+            let read = || match reader.map(Duration::from_millis) {
+                Some(round_trip) => {
+                    consume(&leader.address, arguments.fetch_bytes, bytes, round_trip)
+                }
+                None => floor(&files, disk / 2.0),
+            };
+            let (speed, quiet, beside) = beside_commits(&leader, read)?;
+            let [p50, p98, p99] =
+                [0.5, 0.98, 0.99].map(|share| beside.quantile_us(share) / quiet.quantile_us(share));
+            let [quiet, beside] = [quiet, beside].map(|latencies| latencies.quantile_us(0.99));
+            rounds.push([
+                speed,
+                disk,
+                direct,
+                speed / disk,
+                quiet,
+                beside,
+                p99,
+                p50,
+                p98,
+            ]);
+            let who = reader.map_or("floor".to_owned(), |ms| format!("consumer, {ms} ms"));
+            let line = format!(
+                "{who}: {speed:.0} of {disk:.0} MB/s; commits relative to quiet ones: \
+                 p50 {p50:.2}, p98 {p98:.2}, p99 {p99:.2} ({beside} us)"
+            );
+            output::print_line(arguments.json, line);
+        }
+    }
+    let rows = readers.iter().zip(rounds).map(|(ms, rounds)| {
+        let figure =
+            |at: usize| median(rounds.iter().map(|round| round[at]).collect()).unwrap_or(f64::NAN);
+        Row {
+            round_trip_ms: *ms,
+            mb_per_s: figure(0),
+            disk_mb_per_s: figure(1),
+            direct_mb_per_s: figure(2),
+            speed_ratio: figure(3),
+            quiet_p99_us: figure(4),
+            p99_us: figure(5),
+            p99_ratio: figure(6),
+            p50_ratio: figure(7),
+            p98_ratio: figure(8),
+        }
+    });
+    output::finish(arguments.json, &rows.collect::<Vec<_>>())
+}
+
+/// Runs `read` concurrently with commits. Returns its speed, the commit latencies before and after
+/// it, and the latencies during it.
+fn beside_commits(
+    leader: &Leader,
+    read: impl FnOnce() -> io::Result<f64> + Send,
+) -> Result<(f64, Latencies, Latencies), Box<dyn Error>> {
+    let (mut quiet, mut beside) = (Latencies::new(), Latencies::new());
+    let mut measure_quiet = || (0..8).try_for_each(|_| commit(leader, &mut quiet));
+    measure_quiet()?;
+    let speed = thread::scope(|scope| -> Result<f64, Box<dyn Error>> {
+        let reading = scope.spawn(|| {
+            // In production, the consumer has a machine of its own.
+            run_only_when_idle();
+            read()
+        });
+        while !reading.is_finished() {
+            commit(leader, &mut beside)?;
+        }
+        Ok(reading.join().map_err(|_| "the reader panicked")??)
+    })?;
+    measure_quiet()?;
+    Ok((speed, quiet, beside))
+}
+
+/// Records commit latencies for 250 ms, after a short warm-up that excludes connection setup.
+fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Error>> {
+    let plan = Plan {
+        warm_up: Duration::from_millis(2),
+        ..Plan::one_client(0.25)
+    };
+    latencies.add(&load::run(leader, &plan)?);
+    Ok(())
+}
+
+pub(crate) fn evict_from_cache(files: &[PathBuf]) -> io::Result<()> {
+    files
+        .iter()
+        .try_for_each(|path| Ok(fadvise(File::open(path)?, 0, None, Advice::DontNeed)?))
+}
+
+/// Reads the files in pieces of `step` bytes, 1 MiB at most. Returns the speed, in MB/s.
+fn read_files(
+    files: &[PathBuf],
+    mode: OpenMode,
+    step: usize,
+    mut take: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<f64> {
+    let (start, mut bytes, mut buffer) = (Instant::now(), 0, AlignedBuf::contiguous(1 << 20));
+    for path in files {
+        let file = FileDisk.open(path, mode)?;
+        for position in (0..file.len()?).step_by(step) {
+            let count = file.read_at(&mut buffer[..step], position)?;
+            take(&buffer[..count])?;
+            bytes += count;
+        }
+    }
+    Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
+}
+
+/// Sends the files through a loopback socket at up to `mb_per_s`, and returns the achieved MB/s.
+fn floor(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
+    const STEP_BYTES: usize = 256 << 10;
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut sender = TcpStream::connect(listener.local_addr()?)?;
+    let (mut receiver, _) = listener.accept()?;
+    // The receiver thread inherits the low priority, and exits when the sender closes.
+    thread::spawn(move || {
+        let mut buffer = vec![0; STEP_BYTES];
+        while let Ok(1..) = receiver.read(&mut buffer) {}
+    });
+    let mut due = Instant::now();
+    read_files(files, OpenMode::ReadDirect, STEP_BYTES, |piece| {
+        due += Duration::from_secs_f64(piece.len() as f64 / 1e6 / mb_per_s);
+        thread::sleep(due.saturating_duration_since(Instant::now()));
+        sender.write_all(piece)
+    })
+}
+
+/// Fetches the first `bytes` of the log. Returns the speed, in MB/s.
+fn consume(address: &str, fetch_bytes: i32, bytes: u64, round_trip: Duration) -> io::Result<f64> {
+    let mut consumer = Consumer::connect(address, fetch_bytes)?;
+    let (start, mut read) = (Instant::now(), 0);
+    while read < bytes {
+        thread::sleep(round_trip);
+        consumer.request()?;
+        read += consumer.receive()? as u64;
+    }
+    Ok(read as f64 / 1e6 / start.elapsed().as_secs_f64())
+}

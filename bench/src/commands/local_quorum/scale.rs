@@ -1,0 +1,210 @@
+//! The `scale` benchmark, which measures the cost of a commit as one dimension grows, such as
+//! connections or log size. Each size uses a fresh quorum.
+
+use crate::clients::consumer::Consumer;
+use crate::clients::reader::{fill, fill_keys};
+use crate::clients::{TOPIC, load};
+use crate::measure::meter::{cpu_s, number_after};
+use crate::measure::{Plan, output};
+use crate::systems::quorate::{Quorum, QuorumArguments};
+use clap::ValueEnum;
+use rustix::buffer::spare_capacity;
+use rustix::event::epoll;
+use rustix::process::{Resource, getrlimit, setrlimit};
+use serde::Serialize;
+use std::error::Error;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// The work that grows. Default: each kind in turn
+    #[arg(long, value_delimiter = ',')]
+    by: Vec<Work>,
+    /// Measure only this many sizes of each kind, from the smallest on
+    #[arg(long, default_value_t = 5)]
+    sizes: usize,
+    /// Duration of each measurement
+    #[arg(long, default_value_t = 2.0)]
+    seconds: f64,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, ValueEnum)]
+#[serde(rename_all = "kebab-case")]
+enum Work {
+    /// Idle connections to the leader
+    Connections,
+    /// Consumers at the end of the log
+    Consumers,
+    Observers,
+    Voters,
+    RecordBytes,
+    /// The length of the log, with one voter
+    LogMegabytes,
+    /// Keys of 1 KB in a compacted log, with one voter
+    Keys,
+}
+
+impl Work {
+    fn sizes(self) -> &'static [u32] {
+        match self {
+            Self::Connections => &[10, 100, 1_000, 10_000],
+            Self::Consumers => &[1, 10, 100, 1_000],
+            Self::Observers => &[1, 3, 30],
+            Self::Voters => &[1, 3, 7],
+            Self::RecordBytes => &[100, 1_000, 10_000, 100_000, 1_000_000],
+            Self::LogMegabytes => &[100, 1_000, 10_000],
+            Self::Keys => &[10_000, 100_000, 1_000_000],
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Row {
+    work: Work,
+    size: u32,
+    /// The leader's CPU time per commit.
+    cpu_us: f64,
+    /// The leader's peak resident memory.
+    memory_mb: f64,
+    p50_us: f64,
+    p99_us: f64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    setrlimit(Resource::Nofile, files)?;
+    let kinds = Work::value_variants().iter();
+    let mut rows = Vec::new();
+    for &work in kinds.filter(|work| arguments.by.is_empty() || arguments.by.contains(work)) {
+        for &size in work.sizes().iter().take(arguments.sizes) {
+            let row = measure(arguments, work, size)
+                .map_err(|error| format!("{work:?} {size}: {error}"))?;
+            output::print_line(
+                arguments.json,
+                format!(
+                    "{work:?} {size}: {:.0} us of CPU, {:.0} MB, p50 {} us, p99 {} us",
+                    row.cpu_us, row.memory_mb, row.p50_us, row.p99_us
+                ),
+            );
+            rows.push(row);
+        }
+    }
+    output::finish(arguments.json, &rows)
+}
+
+fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn Error>> {
+    let (mut setup, mut settings) = (arguments.home.setup(), Vec::new());
+    let mut plan = Plan {
+        warm_up: Duration::ZERO,
+        ..Plan::one_client(arguments.seconds)
+    };
+    match work {
+        Work::Connections | Work::Consumers => {
+            settings.push("quorate.connections.max=11000".to_owned())
+        }
+        Work::Observers => setup.observers = u16::try_from(size)?,
+        Work::Voters => setup.voters = u16::try_from(size)?,
+        Work::RecordBytes => plan.record_size = size as usize,
+        Work::LogMegabytes => setup.voters = 1,
+        Work::Keys => {
+            (setup.voters, plan.key) = (1, Some(&b"key"[..]));
+            settings.push("metadata.log.max.record.bytes.between.snapshots=8000000".to_owned());
+        }
+    }
+    setup.settings = &settings;
+    let quorum = Quorum::start(&setup)?;
+    quorum.wait_until_stable()?;
+    match work {
+        Work::LogMegabytes => fill(&quorum.servers(), TOPIC, u64::from(size) * 1_000_000, 1000)?,
+        Work::Keys => make_snapshot(&quorum, size)?,
+        _ => {}
+    }
+    let process = quorum.process(quorum.wait_until_quiet()?)?.to_string();
+    let leader = quorum.leader()?;
+    let connect = |kind| {
+        (0..if work == kind { size } else { 0 })
+            .map(|_| {
+                // The response proves that the node has accepted the connection.
+                let mut consumer = Consumer::connect(&leader.address, 1 << 20)?;
+                let wait_ms = std::mem::take(&mut consumer.wait_ms);
+                consumer.request()?;
+                consumer.wait_ms = wait_ms;
+                consumer.receive().map(|_| consumer)
+            })
+            .collect::<io::Result<Vec<_>>>()
+    };
+    let (_idle, consumers) = (connect(Work::Connections)?, connect(Work::Consumers)?);
+    let stop = AtomicBool::new(false);
+    let timed = || -> Result<Row, Box<dyn Error>> {
+        let before = cpu_s(&process)?;
+        let latencies = load::run(&leader, &plan)?;
+        let status = fs::read_to_string(format!("/proc/{process}/status"))?;
+        Ok(Row {
+            work,
+            size,
+            cpu_us: (cpu_s(&process)? - before) * 1e6 / latencies.count() as f64,
+            memory_mb: number_after(&status, "VmHWM:")? * 1024.0 / 1e6,
+            p50_us: latencies.quantile_us(0.5),
+            p99_us: latencies.quantile_us(0.99),
+        })
+    };
+    thread::scope(|scope| {
+        let following = scope.spawn(|| follow(consumers, &stop));
+        let row = timed();
+        stop.store(true, Ordering::Relaxed);
+        following.join().map_err(|_| "the consumers panicked")??;
+        row
+    })
+}
+
+/// Appends the keys, and waits until the only voter has a snapshot of them.
+fn make_snapshot(quorum: &Quorum, keys: u32) -> Result<(), Box<dyn Error>> {
+    fill_keys(&quorum.servers(), TOPIC, 0..keys.into())?;
+    quorum.change(&["upgrade"])?;
+    quorum.change(&["policy", "--set", "cleanup.policy=compact"])?;
+    let end = Instant::now() + Duration::from_secs(120);
+    while Instant::now() < end {
+        let mut files = fs::read_dir(quorum.log_dir(1))?.flatten();
+        if files.any(|file| {
+            file.path()
+                .extension()
+                .is_some_and(|end| end == "checkpoint")
+        }) {
+            return Ok(());
+        }
+        thread::sleep(Duration::from_millis(100));
+    }
+    Err("the voter made no snapshot within two minutes".into())
+}
+
+/// Tails the log with all `consumers` until `stop` is set.
+fn follow(mut consumers: Vec<Consumer>, stop: &AtomicBool) -> io::Result<()> {
+    let poll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+    for (number, consumer) in (0..).zip(&mut consumers) {
+        epoll::add(
+            &poll,
+            consumer.socket(),
+            epoll::EventData::new_u64(number),
+            epoll::EventFlags::IN,
+        )?;
+        consumer.request()?;
+    }
+    let mut events = Vec::with_capacity(64);
+    while !consumers.is_empty() && !stop.load(Ordering::Relaxed) {
+        epoll::wait(&poll, spare_capacity(&mut events), None)?;
+        for event in events.drain(..) {
+            let consumer = &mut consumers[event.data.u64() as usize];
+            consumer.receive()?;
+            consumer.request()?;
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,297 @@
+//! The `settings` benchmark, which alternates between a default quorum and quorums with changed
+//! settings.
+//!
+//! Background noise varies from minute to minute, so ratios to the defaults are computed within
+//! each round and their median is reported.
+//!
+//! With `--delay-ms`, relays between the voters simulate a network. A default quorum without relays
+//! is measured too, to show the relays' own overhead.
+
+use crate::clients::load;
+use crate::measure::{Latencies, Plan, output};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use serde::Serialize;
+use std::error::Error;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The limit on commits in flight when probing peak throughput or running an open loop.
+const MANY: usize = 1024;
+
+const DEFAULTS: &str = "defaults";
+const BEFORE: &str = "before";
+const NO_RELAY: &str = "defaults, no relay";
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Settings to compare with the defaults, joined by commas. Can be repeated. The word
+    /// `control` adds a second quorum with the defaults
+    #[arg(long, value_name = "KEY=VALUE", required_unless_present = "before")]
+    set: Vec<String>,
+    /// An earlier program to compare with, with its defaults
+    #[arg(long, value_name = "PATH")]
+    before: Option<PathBuf>,
+    /// One-way delays between the voters, measured in turn
+    #[arg(long, value_delimiter = ',', value_name = "MILLISECONDS")]
+    delay_ms: Vec<f64>,
+    /// Numbers of commits in flight (closed loop), measured in turn
+    #[arg(long, value_delimiter = ',', default_value = "1,64")]
+    clients: Vec<usize>,
+    /// Also measure at fixed rates (open loop): these shares of the highest rate that all reach
+    #[arg(long, value_delimiter = ',', value_name = "PART")]
+    load: Vec<f64>,
+    /// Size of a record's value, in bytes
+    #[arg(long, default_value_t = 256, value_name = "BYTES")]
+    record_size: usize,
+    /// Duration of one block
+    #[arg(long, default_value_t = 1.0)]
+    seconds: f64,
+    /// Number of blocks for each setting
+    #[arg(long, default_value_t = 5)]
+    rounds: usize,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// A running quorum and the setting that it tests.
+struct Trial {
+    setting: String,
+    quorum: Quorum,
+}
+
+/// The results of one setting under one load. Ratios are relative to the defaults, as medians over
+/// all rounds.
+#[derive(Debug, Serialize)]
+struct Row {
+    setting: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    delay_ms: Option<f64>,
+    /// The number of commits in flight. With a fixed `rate`, this is only an upper limit.
+    clients: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rate: Option<f64>,
+    p50_us: f64,
+    p99_us: f64,
+    commits_per_s: f64,
+    p50_ratio: f64,
+    /// The lowest and highest p50 ratio of any round.
+    p50_ratio_range: [f64; 2],
+    p99_ratio: f64,
+    commits_ratio: f64,
+}
+
+/// Measures all settings and prints the figures.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if arguments.rounds == 0 || arguments.clients.contains(&0) {
+        return Err("--rounds and --clients: at least 1".into());
+    }
+    let is_relayed = !arguments.delay_ms.is_empty();
+    let mut trials = vec![Trial::start(arguments, DEFAULTS, is_relayed)?];
+    for setting in &arguments.set {
+        trials.push(Trial::start(arguments, setting, is_relayed)?);
+    }
+    if arguments.before.is_some() {
+        trials.push(Trial::start(arguments, BEFORE, is_relayed)?);
+    }
+    let mut rows = Vec::new();
+    if is_relayed {
+        let direct = Trial::start(arguments, NO_RELAY, false)?;
+        let pair = [&trials[0], &direct];
+        measure(arguments, &pair, Some(0.0), &mut rows)?;
+        // The relayed one is measured again below.
+        rows.retain(|row: &Row| row.setting == NO_RELAY);
+    }
+    let trials: Vec<&Trial> = trials.iter().collect();
+    for &delay_ms in &arguments.delay_ms {
+        let delay = Duration::from_secs_f64(delay_ms / 1e3);
+        trials.iter().for_each(|trial| trial.quorum.delay(delay));
+        // Let the followers adapt their pipeline depth to the new round-trip time.
+        for trial in trials
+            .iter()
+            .filter(|trial| !trial.setting.contains("fetch.pipeline.depth"))
+        {
+            trial.run(&Plan::one_client(2.1))?;
+        }
+        measure(arguments, &trials, Some(delay_ms), &mut rows)?;
+    }
+    if !is_relayed {
+        measure(arguments, &trials, None, &mut rows)?;
+    }
+    output::finish(arguments.json, &rows)
+}
+
+impl Trial {
+    fn start(
+        arguments: &Arguments,
+        setting: &str,
+        is_relayed: bool,
+    ) -> Result<Trial, Box<dyn Error>> {
+        let settings = setting.split(',').filter(|one| one.contains('='));
+        let settings: Vec<String> = settings.map(str::to_owned).collect();
+        let setup = arguments.home.setup();
+        let before = arguments.before.as_deref().filter(|_| setting == BEFORE);
+        let quorum = Quorum::start(&Setup {
+            program: before.or(setup.program),
+            settings: &settings,
+            is_relayed,
+            ..setup
+        });
+        let quorum = quorum.map_err(|error| format!("{setting}: {error}"))?;
+        // Voters are pinned by their ids. With two CPUs, only voter 2 has one of its own.
+        quorum.make_leader(2)?;
+        quorum
+            .wait_until_quiet()
+            .map_err(|error| format!("{setting}: {error}"))?;
+        Ok(Trial {
+            setting: setting.to_owned(),
+            quorum,
+        })
+    }
+
+    fn run(&self, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+        let run = load::run(&self.quorum.leader()?, plan);
+        run.map_err(|error| format!("{}: {error}", self.setting).into())
+    }
+}
+
+/// Measures all `trials` under each load. The first trial must be the one with default settings.
+fn measure(
+    arguments: &Arguments,
+    trials: &[&Trial],
+    delay_ms: Option<f64>,
+    rows: &mut Vec<Row>,
+) -> Result<(), Box<dyn Error>> {
+    let plan = |clients, rate| Plan {
+        clients,
+        rate,
+        record_size: arguments.record_size,
+        warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
+        ..Plan::one_client(arguments.seconds)
+    };
+    let mut plans: Vec<Plan> = (arguments.clients.iter())
+        .map(|&clients| plan(clients, None))
+        .collect();
+    if !arguments.load.is_empty() {
+        let mut most = f64::INFINITY;
+        for trial in trials {
+            most = most.min(trial.run(&plan(MANY, None))?.count() as f64 / arguments.seconds);
+        }
+        plans.extend(
+            arguments
+                .load
+                .iter()
+                .map(|part| plan(MANY, Some((most * part).round()))),
+        );
+    }
+    for plan in &plans {
+        for row in in_turn(arguments.rounds, trials, plan)? {
+            let row = Row { delay_ms, ..row };
+            output::print_line(arguments.json, row.text());
+            rows.push(row);
+        }
+    }
+    Ok(())
+}
+
+/// Runs `plan` on each trial in every round, and returns one result row per trial.
+fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
+    let mut blocks: Vec<Vec<Latencies>> = trials.iter().map(|_| Vec::new()).collect();
+    for round in 0..rounds {
+        eprintln!("round {} of {rounds}", round + 1);
+        // Rotate the order instead of reversing it. A quorum that runs twice in a row is still
+        // preallocating its next segment, which costs about 10%.
+        for place in 0..trials.len() {
+            let index = (place + round) % trials.len();
+            blocks[index].push(trials[index].run(plan)?);
+        }
+    }
+    let rows = trials.iter().zip(&blocks);
+    Ok(rows
+        .map(|(trial, own)| row(&trial.setting, plan, own, &blocks[0]))
+        .collect())
+}
+
+fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) -> Row {
+    let ratios = |figure: &dyn Fn(&Latencies) -> f64| {
+        let pairs = own.iter().zip(defaults);
+        let mut ratios: Vec<f64> = pairs
+            .map(|(own, defaults)| round(figure(own) / figure(defaults)))
+            .collect();
+        ratios.sort_unstable_by(f64::total_cmp);
+        ratios
+    };
+    let median = |sorted: &[f64]| sorted[sorted.len() / 2];
+    let p50 = ratios(&|block| block.quantile_us(0.5));
+    let mut all = Latencies::new();
+    own.iter().for_each(|block| all.add(block));
+    let seconds: f64 = own.iter().map(|block| plan.seconds_of(block)).sum();
+    Row {
+        setting: setting.to_owned(),
+        delay_ms: None,
+        clients: plan.clients,
+        rate: plan.rate,
+        p50_us: all.quantile_us(0.5),
+        p99_us: all.quantile_us(0.99),
+        commits_per_s: (all.count() as f64 / seconds).round(),
+        p50_ratio: median(&p50),
+        p50_ratio_range: [p50[0], p50[p50.len() - 1]],
+        p99_ratio: median(&ratios(&|block| block.quantile_us(0.99))),
+        commits_ratio: median(&ratios(&|block| block.count() as f64)),
+    }
+}
+
+fn round(ratio: f64) -> f64 {
+    (ratio * 1e3).round() / 1e3
+}
+
+impl Row {
+    fn text(&self) -> String {
+        let load = match self.rate {
+            Some(rate) => format!("{rate} commits/s"),
+            None => format!("{} in flight", self.clients),
+        };
+        let delay = self.delay_ms.map(|ms| format!(", {ms} ms one way"));
+        let [low, high] = self.p50_ratio_range;
+        format!(
+            "{:32} {load}{}: p50 {} us ({} times that of the defaults, {low} to {high}), \
+             p99 {} us ({} times), {} commits/s ({} times)",
+            self.setting,
+            delay.unwrap_or_default(),
+            self.p50_us,
+            self.p50_ratio,
+            self.p99_us,
+            self.p99_ratio,
+            self.commits_per_s,
+            self.commits_ratio
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn block(latency_us: u64) -> Latencies {
+        let mut block = Latencies::new();
+        (0..100).for_each(|_| block.record(Duration::from_micros(latency_us)));
+        block
+    }
+
+    #[test]
+    fn ratios_are_taken_within_rounds() {
+        let plan = Plan {
+            warm_up: Duration::ZERO,
+            ..Plan::one_client(1.0)
+        };
+        // The machine was slow in the second round, for both.
+        let defaults = [block(100), block(1000), block(100)];
+        let own = [block(200), block(2000), block(400)];
+        let row = row("a=b", &plan, &own, &defaults);
+        assert!((row.p50_ratio - 2.0).abs() < 0.01, "{row:?}");
+        assert!((row.p50_ratio_range[1] - 4.0).abs() < 0.02, "{row:?}");
+        assert!((row.commits_ratio - 1.0).abs() < 0.01, "{row:?}");
+    }
+}

@@ -1,0 +1,164 @@
+//! The `timeline` benchmark, which records every commit across segment rolls, a leadership transfer
+//! and a leader kill.
+//!
+//! Each voter has a client that produces continuously and is rejected unless its voter is the
+//! leader. A new leader's first commit is timed from the old leader's last commit, so its latency
+//! is the outage that clients saw.
+
+use crate::clients::writers::{Commit, Writers};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use rustix::process::Signal;
+use serde::Serialize;
+use std::error::Error;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The setting for the minimum segment size, so that the load fills a segment in a few seconds.
+const SETTING: &str = "metadata.log.segment.bytes=8388608";
+const RECORD_BYTES: usize = 4096;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// How long there is nothing but commits and rolls; the hand-over and the kill follow, with
+    /// half as long after each
+    #[arg(long, default_value_t = 6.0)]
+    seconds: f64,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON object with every commit
+    #[arg(long)]
+    json: bool,
+}
+
+/// All commits and events of a run, timed in milliseconds since the first commit.
+#[derive(Debug, Default, Serialize)]
+struct Timeline {
+    commits: Vec<Point>,
+    events: Vec<Event>,
+}
+
+#[derive(Debug, Serialize)]
+struct Point {
+    at_ms: f64,
+    latency_us: f64,
+    voter: i32,
+}
+
+#[derive(Debug, Serialize)]
+struct Event {
+    at_ms: f64,
+    what: &'static str,
+}
+
+/// Runs the scenario and prints its timeline.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let settings = [SETTING.to_owned()];
+    let mut quorum = Quorum::start(&Setup {
+        settings: &settings,
+        ..arguments.home.setup()
+    })?;
+    let leader = quorum.wait_until_stable()?;
+    let writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
+    let seconds = Duration::from_secs_f64(arguments.seconds);
+    thread::sleep(seconds);
+    let handed_over = Instant::now();
+    quorum.start_transfer(leader)?;
+    thread::sleep(seconds / 2);
+    quorum.repair(leader)?;
+    let next = quorum.wait_until_stable()?;
+    let killed = Instant::now();
+    quorum.signal(next, Signal::KILL)?;
+    thread::sleep(seconds / 2);
+    let commits = writers.drain();
+    let segments = quorum.segments(leader)?;
+    let mut timeline = Timeline::of(&commits, &segments);
+    let first = commits.first().ok_or("nothing was committed")?.at;
+    for (at, what) in [
+        (handed_over, "leader hands over"),
+        (killed, "leader killed"),
+    ] {
+        let at_ms = ms(at - first);
+        timeline.events.push(Event { at_ms, what });
+    }
+    if arguments.json {
+        println!("{}", serde_json::to_string(&timeline)?);
+    } else {
+        timeline.print();
+    }
+    Ok(())
+}
+
+impl Timeline {
+    fn of(commits: &[Commit], segments: &[i64]) -> Timeline {
+        let mut timeline = Timeline::default();
+        let Some(first) = commits.first() else {
+            return timeline;
+        };
+        let mut last = first;
+        for commit in commits {
+            // Writers of two voters may overlap for a moment.
+            let at_ms = ms(commit.at.saturating_duration_since(first.at));
+            let start = match commit.voter == last.voter {
+                true => commit.start,
+                false => last.at,
+            };
+            let latency = commit.at.saturating_duration_since(start);
+            timeline.commits.push(Point {
+                at_ms,
+                latency_us: (latency.as_secs_f64() * 1e6).round(),
+                voter: commit.voter,
+            });
+            if segments.contains(&commit.base_offset) {
+                let what = "segment ends";
+                timeline.events.push(Event { at_ms, what });
+            }
+            last = commit;
+        }
+        timeline
+    }
+
+    fn print(&self) {
+        for event in &self.events {
+            let after = self.commits.iter();
+            let longest = after
+                .filter(|commit| commit.at_ms >= event.at_ms && commit.at_ms < event.at_ms + 100.0)
+                .map(|commit| commit.latency_us)
+                .fold(0.0, f64::max);
+            println!(
+                "{:8.1} ms: {}, the longest commit within 100 ms took {longest} us",
+                event.at_ms, event.what
+            );
+        }
+    }
+}
+
+/// Converts `duration` to milliseconds, rounded to two decimals.
+fn ms(duration: Duration) -> f64 {
+    (duration.as_secs_f64() * 1e5).round() / 100.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_leaders_first_commit_counts_from_the_last_of_the_old_one() {
+        let zero = Instant::now();
+        let commit = |voter, base_offset, start_ms, at_ms| Commit {
+            voter,
+            base_offset,
+            start: zero + Duration::from_millis(start_ms),
+            at: zero + Duration::from_millis(at_ms),
+        };
+        let commits = [
+            commit(1, 10, 0, 1),
+            commit(1, 11, 2, 4),
+            commit(2, 13, 30, 31),
+        ];
+        let timeline = Timeline::of(&commits, &[0, 11]);
+        let latencies = timeline.commits.iter().map(|commit| commit.latency_us);
+        assert_eq!(latencies.collect::<Vec<_>>(), [1_000.0, 2_000.0, 27_000.0]);
+        assert_eq!(timeline.events.len(), 1);
+        assert_eq!(timeline.events[0].at_ms, 3.0);
+    }
+}

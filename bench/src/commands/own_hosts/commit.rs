@@ -1,0 +1,253 @@
+//! The `commit` benchmark, a load generator that measures commit latency and throughput.
+//!
+//! A client is one outstanding Produce request with `acks=all`, and sends its next request when the
+//! response arrives. Clients share a few connections, as an application's threads share a producer.
+//! Every response is checked: it must have no error, offsets must increase on each connection, and
+//! no offset may be assigned twice.
+//!
+//! `target` chooses between plain requests and `quorate-client`. `existing`, `limits` and
+//! `interruption` protect the data of a quorum that the user runs.
+
+mod existing;
+mod interruption;
+mod limits;
+mod target;
+#[cfg(test)]
+mod tests;
+
+use crate::clients::library;
+use crate::measure::latency::HistogramLog;
+use crate::measure::plan::CONNECTIONS_MAX;
+use crate::measure::{Latencies, Plan, output};
+use crate::systems::floor::bandwidth;
+use crate::systems::quorate::{Quorum, Setup};
+use crate::systems::site::Site;
+use serde::Serialize;
+use std::error::Error;
+use std::path::PathBuf;
+use std::time::Duration;
+use target::Target;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Numbers of clients, measured in turn
+    #[arg(long, value_delimiter = ',', default_value = "1,16,128")]
+    clients: Vec<usize>,
+    /// Greatest number of connections that the clients share
+    #[arg(long, default_value_t = CONNECTIONS_MAX, conflicts_with_all = ["floor", "library"])]
+    connections: usize,
+    /// Size of a record's value, in bytes
+    #[arg(long, default_value_t = 256, value_name = "BYTES")]
+    record_size: usize,
+    /// Duration of each measurement
+    #[arg(long, default_value_t = 10.0)]
+    seconds: f64,
+    /// Duration of the warm-up before each measurement
+    #[arg(long, default_value_t = 2.0, value_name = "SECONDS")]
+    warmup_seconds: f64,
+    /// Begin this many commits per second, even while earlier ones are in flight (open loop).
+    /// Latency counts from the planned start of a commit
+    #[arg(long, value_name = "COMMITS_PER_S")]
+    rate: Option<f64>,
+    /// Servers of a quorum. Default: the command starts three voters, even if
+    /// QUORATE_BOOTSTRAP_SERVER is set
+    #[arg(long, value_delimiter = ',', value_name = "HOST:PORT")]
+    bootstrap_server: Vec<String>,
+    /// File with the TLS and login settings for these servers, as for the commands of `quorate`
+    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    command_config: Option<PathBuf>,
+    /// Run even if the log could reach `retention.bytes`, which deletes older records, or
+    /// `log.max.bytes`, which blocks all appends
+    #[arg(long, requires = "bootstrap_server")]
+    ignore_limits: bool,
+    /// Write the histogram of each measurement to this file, in HdrHistogram's log format
+    #[arg(long, value_name = "FILE", conflicts_with = "floor")]
+    histograms: Option<PathBuf>,
+    /// Topic that the commits go to. Default: the quorum's log
+    #[arg(long)]
+    topic: Option<String>,
+    /// Time that the thread of a client spins before it sleeps
+    #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
+    spin_us: u64,
+    /// Directory for the data of these voters, on the disk to measure
+    #[arg(long, default_value = ".")]
+    dir: PathBuf,
+    /// Program of the voters. Default: `quorate` beside this program, built if necessary
+    #[arg(long, value_name = "PATH")]
+    quorate: Option<PathBuf>,
+    /// Additional setting for the voters that the command starts. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "bootstrap_server")]
+    set: Vec<String>,
+    /// Measure the floor of large records instead: sockets into three files, without a protocol
+    #[arg(long, conflicts_with_all = ["bootstrap_server", "rate", "set"])]
+    floor: bool,
+    /// Make this kind of call through one shared client of `quorate-client`, with a task for each
+    /// of --clients
+    #[arg(long, value_name = "CALL", conflicts_with_all = ["floor", "rate", "spin_us"])]
+    library: Option<library::Call>,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The latency and throughput measured with one number of clients.
+#[derive(Debug, Serialize)]
+struct Figures {
+    /// The version of this benchmark.
+    version: &'static str,
+    /// A description of the quorum or the server that was measured.
+    target: String,
+    record_size: usize,
+    clients: usize,
+    p50_us: f64,
+    p99_us: f64,
+    p999_us: f64,
+    max_us: f64,
+    commits_per_s: f64,
+    mb_per_s: f64,
+}
+
+/// Runs the benchmark for each number of clients and prints the results.
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if arguments.clients.contains(&0) {
+        return Err("--clients: at least 1".into());
+    }
+    if arguments.connections == 0 {
+        return Err("--connections: at least 1".into());
+    }
+    if arguments
+        .rate
+        .is_some_and(|rate| rate <= 0.0 || !rate.is_finite())
+    {
+        return Err("--rate: above 0".into());
+    }
+    let plans = arguments
+        .clients
+        .iter()
+        .map(|&clients| plan(arguments, clients));
+    let dir = std::path::absolute(&arguments.dir)?;
+    if arguments.floor {
+        let target = format!("the floor, without a quorum, in {}", dir.display());
+        return measure_all(
+            &target,
+            |plan| bandwidth::run(&arguments.dir, &Site::default(), plan),
+            plans,
+            arguments.json,
+        );
+    }
+    let plans = Vec::from_iter(plans);
+    let mut histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    let servers = arguments.bootstrap_server.join(",");
+    let description = if servers.is_empty() {
+        format!("a scratch quorum of three voters in {}", dir.display())
+    } else {
+        format!("the quorum at {servers}")
+    };
+    let mut measure = |run: existing::Run<'_>| {
+        let run_and_keep = |plan: &Plan| {
+            let latencies = run(plan)?;
+            let label = format!("{} clients", plan.clients);
+            histograms.add(&label, plan.duration, &latencies)?;
+            Ok(latencies)
+        };
+        measure_all(
+            &description,
+            run_and_keep,
+            plans.iter().cloned(),
+            arguments.json,
+        )
+    };
+    if !arguments.bootstrap_server.is_empty() {
+        return existing::guard(arguments, &plans, measure);
+    }
+    if let Ok(named) = std::env::var("QUORATE_BOOTSTRAP_SERVER")
+        && !named.is_empty()
+    {
+        eprintln!(
+            "QUORATE_BOOTSTRAP_SERVER is ignored, because a run writes to the log. To measure that \
+             quorum, add --bootstrap-server {named}"
+        );
+    }
+    let quorum = Quorum::start(&Setup {
+        settings: &arguments.set,
+        ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
+    })?;
+    quorum.wait_until_quiet()?;
+    let target = Target::own(arguments, quorum.servers());
+    measure(&|plan| target.run(plan))
+}
+
+/// Runs the plans one after another and prints the results.
+pub(crate) fn measure_all(
+    target: &str,
+    mut run: impl FnMut(&Plan) -> Result<Latencies, Box<dyn Error>>,
+    plans: impl Iterator<Item = Plan>,
+    json: bool,
+) -> Result<(), Box<dyn Error>> {
+    output::print_line(json, format_args!("Measuring {target}"));
+    let mut all = Vec::new();
+    for plan in plans {
+        let figures = figures(target, &plan, &run(&plan)?);
+        output::print_line(json, text(&figures));
+        all.push(figures);
+    }
+    output::finish(json, &all)
+}
+
+fn plan(arguments: &Arguments, clients: usize) -> Plan {
+    Plan {
+        key: None,
+        budget: Default::default(),
+        clients,
+        connections: arguments.connections,
+        rate: arguments.rate,
+        record_size: arguments.record_size,
+        warm_up: Duration::from_secs_f64(arguments.warmup_seconds),
+        duration: Duration::from_secs_f64(arguments.seconds),
+        spin: Duration::from_micros(arguments.spin_us),
+    }
+}
+
+fn figures(target: &str, plan: &Plan, latencies: &Latencies) -> Figures {
+    Figures {
+        version: env!("CARGO_PKG_VERSION"),
+        target: target.to_owned(),
+        record_size: plan.record_size,
+        clients: plan.clients,
+        p50_us: latencies.quantile_us(0.5),
+        p99_us: latencies.quantile_us(0.99),
+        p999_us: latencies.quantile_us(0.999),
+        max_us: latencies.max_us(),
+        mb_per_s: (latencies.count() as f64 * plan.record_size as f64
+            / 1e5
+            / plan.seconds_of(latencies))
+        .round()
+            / 10.0,
+        commits_per_s: (latencies.count() as f64 / plan.seconds_of(latencies)).round(),
+    }
+}
+
+fn text(figures: &Figures) -> String {
+    let Figures {
+        clients,
+        commits_per_s,
+        mb_per_s,
+        ..
+    } = figures;
+    let [p50, p99, p999, max] = [
+        figures.p50_us,
+        figures.p99_us,
+        figures.p999_us,
+        figures.max_us,
+    ]
+    .map(output::duration);
+    let noun = if *clients == 1 {
+        "client: "
+    } else {
+        "clients:"
+    };
+    format!(
+        "{clients:5} {noun} p50 {p50}, p99 {p99}, p99.9 {p999}, max {max}, \
+         {commits_per_s} commits/s, {mb_per_s} MB/s"
+    )
+}

@@ -1,0 +1,74 @@
+//! The quorum that the `commit` command measures, and the ways to reach it.
+
+use super::Arguments;
+use crate::clients::leader::{self, Leader};
+use crate::clients::library::{self, Call};
+use crate::clients::{TOPIC, load};
+use crate::measure::tasks::block_on;
+use crate::measure::{Latencies, Outcome, Plan};
+use quorate_client::{ClientBuilder, ClientOptions};
+use quorate_security::ClientSecurity;
+
+pub(super) struct Target {
+    servers: Vec<String>,
+    topic: String,
+    security: ClientSecurity,
+    /// The call of `quorate-client` that makes the load, or `None` for plain Produce requests.
+    pub(super) call: Option<Call>,
+    /// Whether the command has started this quorum, and may therefore change its settings.
+    is_own: bool,
+}
+
+impl Target {
+    /// Describes a quorum that the command has started.
+    pub(super) fn own(arguments: &Arguments, servers: Vec<String>) -> Self {
+        Self {
+            servers,
+            topic: arguments.topic.as_deref().unwrap_or(TOPIC).to_owned(),
+            security: ClientSecurity::default(),
+            call: arguments.library,
+            is_own: true,
+        }
+    }
+
+    /// Describes the quorum of `--bootstrap-server`. Without `--topic`, it asks for the log's name.
+    pub(super) fn existing(arguments: &Arguments) -> Outcome<Self> {
+        let security = match &arguments.command_config {
+            Some(path) => ClientSecurity::from_file(path)?,
+            None => ClientSecurity::default(),
+        };
+        let mut target = Self {
+            servers: arguments.bootstrap_server.clone(),
+            topic: arguments.topic.clone().unwrap_or_default(),
+            security,
+            call: arguments.library,
+            is_own: false,
+        };
+        if arguments.topic.is_none() {
+            let client = target.client();
+            target.topic = block_on(async { Ok(client.connect().await?.topic().to_owned()) })?;
+        }
+        Ok(target)
+    }
+
+    pub(super) fn client(&self) -> ClientBuilder {
+        let options = ClientOptions {
+            topic: self.topic.clone(),
+            ..ClientOptions::default()
+        };
+        ClientBuilder::new(self.servers.join(","))
+            .options(options)
+            .security(self.security.clone())
+    }
+
+    pub(super) fn find_leader(&self) -> Outcome<Leader> {
+        leader::find_with(&self.servers, &self.topic, &self.security)
+    }
+
+    pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
+        match self.call {
+            Some(call) => library::run(self.client(), call, self.is_own, plan),
+            None => load::run_through_elections(&|| self.find_leader(), plan),
+        }
+    }
+}

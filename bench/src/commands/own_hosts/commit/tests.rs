@@ -1,0 +1,257 @@
+//! Tests of the load generator against a mock server.
+
+use super::limits::Room;
+use crate::clients::leader::Leader;
+use crate::clients::load;
+use crate::clients::session::Topic;
+use crate::measure::Plan;
+use crate::measure::plan::Budget;
+use quorate_net::connection::{Connection, Limits};
+use quorate_raft::{ErrorCode, Offset};
+use quorate_wire::apis::api_versions_response;
+use quorate_wire::produce::{
+    ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
+};
+use quorate_wire::{ApiKey, ApiRequest, ListenerKind, Uuid};
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::thread;
+use std::time::Duration;
+
+/// A function that gives the mock server's result for the nth Produce request, counted from 0
+/// across all connections.
+type Answer = fn(i64) -> (ErrorCode, Offset);
+
+/// Starts a mock server that serves each connection on its own thread.
+fn start_server(response: Answer) -> Leader {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let count = Arc::new(AtomicI64::new(0));
+    thread::spawn(move || {
+        for stream in listener.incoming() {
+            let (stream, count) = (stream.unwrap(), count.clone());
+            thread::spawn(move || serve(stream, &count, response));
+        }
+    });
+    let topic = Topic {
+        name: "t".to_owned(),
+        id: Uuid([7; 16]),
+    };
+    Leader {
+        id: 1,
+        address,
+        topic,
+        security: Default::default(),
+    }
+}
+
+fn serve(mut stream: TcpStream, count: &AtomicI64, answer: Answer) {
+    let mut connection = Connection::new(ListenerKind::Client, Limits::default());
+    let mut input = [0; 4096];
+    while let Ok(1..) = stream
+        .read(&mut input)
+        .inspect(|&got| connection.received(&input[..got]))
+    {
+        while let Some(inbound) = connection.next_request().unwrap() {
+            let response = match inbound.request {
+                ApiRequest::Produce(request) => {
+                    produced(&request, answer(count.fetch_add(1, Ordering::SeqCst))).into()
+                }
+                ApiRequest::ApiVersions(request) => {
+                    let version = inbound.header.api_version;
+                    let mut offer = api_versions_response(ListenerKind::Client, version, &request);
+                    // The first release does not offer this API either.
+                    offer
+                        .api_keys
+                        .retain(|api| api.api_key != ApiKey::DescribeConfigs as i16);
+                    offer.into()
+                }
+                other => panic!("{other:?}"),
+            };
+            connection.respond_with(inbound.slot, &response).unwrap();
+        }
+        while let Some(output) = connection.take_output() {
+            let _ = stream.write_all(&output);
+        }
+    }
+}
+
+fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceResponse {
+    assert_eq!(request.acks, -1);
+    let topic = &request.topic_data[0];
+    let (error_code, base_offset) = response;
+    let partition = ProducePartitionResponse {
+        error_code,
+        base_offset,
+        ..ProducePartitionResponse::default()
+    };
+    let topic = ProduceTopicResponse {
+        name: topic.name.clone(),
+        topic_id: topic.topic_id,
+        partition_responses: [partition].into(),
+    };
+    ProduceResponse {
+        responses: [topic].into(),
+        ..ProduceResponse::default()
+    }
+}
+
+fn plan(clients: usize) -> Plan {
+    Plan {
+        clients,
+        record_size: 100,
+        warm_up: Duration::from_millis(20),
+        ..Plan::one_client(0.2)
+    }
+}
+
+fn error_of(response: Answer) -> String {
+    let result = load::run(&start_server(response), &plan(4));
+    result.err().expect("the answers were wrong").to_string()
+}
+
+#[test]
+fn every_client_commits_again_and_again() {
+    let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
+    for clients in [1, 40] {
+        let latencies = load::run(&leader, &plan(clients)).unwrap();
+        assert!(
+            latencies.count() > 5 * clients as u64,
+            "{} commits",
+            latencies.count()
+        );
+    }
+}
+
+#[test]
+fn refused_produce_ends_the_run() {
+    let error = error_of(|n| match n {
+        10 => (ErrorCode::NOT_LEADER_OR_FOLLOWER, Offset(-1)),
+        n => (ErrorCode::NONE, Offset(n)),
+    });
+    assert!(error.contains("has error"), "{error}");
+}
+
+#[test]
+fn every_due_commit_is_counted_once_across_a_leader_change() {
+    let old: Answer = |n| match n {
+        0..50 => (ErrorCode::NONE, Offset(n)),
+        _ => (ErrorCode::NOT_LEADER_OR_FOLLOWER, Offset(-1)),
+    };
+    let next = std::cell::Cell::new(old);
+    let find = || {
+        Ok(start_server(
+            next.replace(|n| (ErrorCode::NONE, Offset(100 + n))),
+        ))
+    };
+    let plan = Plan {
+        rate: Some(1000.0),
+        warm_up: Duration::ZERO,
+        ..plan(4)
+    };
+    assert_eq!(
+        load::run_through_elections(&find, &plan).unwrap().count(),
+        200
+    );
+}
+
+#[test]
+fn offset_that_falls_ends_the_run() {
+    // With more clients, this could be the first offset of its connection.
+    let leader = start_server(|n| (ErrorCode::NONE, Offset(if n == 5 { 3 } else { n })));
+    let error = load::run(&leader, &plan(1)).err().unwrap().to_string();
+    assert!(error.contains("has base offset 3, although"), "{error}");
+}
+
+#[test]
+fn offset_given_twice_is_found() {
+    // Every two consecutive commits get the same offset, usually on different connections.
+    let error = error_of(|n| (ErrorCode::NONE, Offset(n / 2)));
+    assert!(
+        error.contains("two commits got offset") || error.contains("although"),
+        "{error}"
+    );
+}
+
+/// Acknowledges every request, but stalls for 100 ms on request number 100.
+fn stall(n: i64) -> (ErrorCode, Offset) {
+    if n == 100 {
+        thread::sleep(Duration::from_millis(100));
+    }
+    (ErrorCode::NONE, Offset(n))
+}
+
+#[test]
+fn open_loop_counts_what_a_stall_kept_from_being_asked() {
+    let late = |rate| {
+        let plan = Plan {
+            rate,
+            warm_up: Duration::ZERO,
+            duration: Duration::from_millis(500),
+            ..plan(1)
+        };
+        let commits = load::commits(&start_server(stall), &plan).unwrap();
+        let late = commits.iter().map(|commit| commit.latency);
+        late.filter(|latency| *latency > Duration::from_millis(40))
+            .count()
+    };
+    // A busy machine adds its own stalls, but at most 13 stalls of 40 ms fit in the run.
+    assert!(late(None) <= 13, "a closed loop waits with the server");
+    let open = late(Some(1_000.0));
+    // About 60 commits were due during the first 60 ms of the stall.
+    assert!(open >= 50, "{open} commits were late");
+}
+
+#[test]
+fn an_open_loop_that_falls_behind_reports_the_rate_that_it_achieved() {
+    let plan = Plan {
+        rate: Some(1000.0),
+        ..Plan::one_client(1.0)
+    };
+    // A commit is due every millisecond, but the server finishes one every 10 ms.
+    let mut latencies = crate::measure::Latencies::new();
+    (0..1000).for_each(|number| latencies.record(Duration::from_millis(10 + 9 * number)));
+    assert_eq!(super::figures("", &plan, &latencies).commits_per_s, 100.0);
+}
+
+#[test]
+fn a_closed_loop_ends_when_its_budget_runs_out() {
+    let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
+    let plan = Plan {
+        budget: Budget::of(10),
+        warm_up: Duration::ZERO,
+        duration: Duration::from_secs(20),
+        ..plan(4)
+    };
+    assert_eq!(load::run(&leader, &plan).unwrap().count(), 10);
+    assert!(plan.budget.has_run_out());
+}
+
+#[test]
+fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
+    let leader = start_server(|count| (ErrorCode::NONE, Offset(count)));
+    assert!(Room::read(&leader).unwrap().is_none());
+}
+
+#[test]
+fn open_loop_begins_no_commit_after_its_budget_is_used_up() {
+    static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(i64::MAX));
+    let leader = start_server(|count| {
+        BUDGET.use_up();
+        // The first commit stays open, so that the other client has time to begin more.
+        if count == 0 {
+            thread::sleep(Duration::from_millis(100));
+        }
+        (ErrorCode::NONE, Offset(count))
+    });
+    let plan = Plan {
+        budget: BUDGET.clone(),
+        rate: Some(1000.0),
+        warm_up: Duration::ZERO,
+        ..plan(2)
+    };
+    let commits = load::commits(&leader, &plan).unwrap().len();
+    assert!((1..=2).contains(&commits), "{commits}");
+}

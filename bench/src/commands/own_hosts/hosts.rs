@@ -1,0 +1,438 @@
+//! The `hosts` benchmark, which measures a scratch quorum on three of the user's hosts.
+//!
+//! `remote` copies the binaries into a new directory on each host, and starts an `agent` there.
+//! `fleet` runs voters and members of the floor through the agents, while this process generates
+//! the load. `survey` compares the hosts. `page` builds the HTML, which is saved before each step,
+//! so that the finished steps survive any end of this process.
+//!
+//! No cleanup depends on this process. When an agent's input ends or falls silent, the agent kills
+//! its children, and the shell that started the agent removes the directory.
+
+pub(crate) mod agent;
+mod fleet;
+mod page;
+mod remote;
+mod survey;
+
+use super::flame;
+use crate::clients::load;
+use crate::clients::writers::Writers;
+use crate::measure::latency::HistogramLog;
+use crate::measure::names::{FLOOR, QUORATE};
+use crate::measure::output::duration;
+use crate::measure::sweep::summary::{Figure, Load, Spread, Summary, rounded};
+use crate::measure::sweep::{Method, Subject, Sweep};
+use crate::measure::{Outcome, Plan, table};
+use clap::value_parser;
+use fleet::{Fleet, ScratchQuorum};
+use page::Page;
+use quorate_testbed::own_quorate;
+use remote::{Remote, Target};
+use serde_json::json;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
+use std::{fs, thread};
+use survey::Survey;
+
+const FLAME_CLIENTS: usize = 64;
+const BUSY_CLIENTS: usize = 1024;
+const PAGE_FILE: &str = "index.html";
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Three hosts, each with an existing directory on the disk to measure. The first one leads
+    #[arg(required = true, num_args = 3, action = clap::ArgAction::Set, value_name = "HOST:DIR")]
+    targets: Vec<Target>,
+    /// Command prefix that runs a program on a host and passes standard input on. The host takes
+    /// the place of {host}, or else follows the prefix
+    #[arg(long, default_value = "ssh", value_name = "COMMAND")]
+    via: String,
+    /// IP addresses on which the three hosts listen. Default: those at which ssh reaches them
+    #[arg(long, value_delimiter = ',', value_name = "IP,IP,IP")]
+    addresses: Vec<IpAddr>,
+    /// First of the 15 TCP ports that the hosts must accept from each other and from this machine
+    #[arg(long, default_value_t = 19_590, value_parser = value_parser!(u16).range(1..=65_000))]
+    base_port: u16,
+    /// Directory for the page and the raw data: new, empty, or that of an unfinished run
+    #[arg(long, default_value = "quorate-hosts", value_name = "DIR")]
+    out: PathBuf,
+    #[command(flatten)]
+    method: Method,
+    /// Additional setting for all voters. Can be repeated
+    #[arg(long, value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// Program of the voters. Default: `quorate` beside this program
+    #[arg(long, value_name = "PATH")]
+    quorate: Option<PathBuf>,
+}
+
+/// Two values of one setting, each with its name on the page.
+struct Comparison {
+    file: &'static str,
+    title: &'static str,
+    explanation: &'static str,
+    sides: [(&'static str, &'static str); 2],
+}
+
+const COMPARISONS: [Comparison; 2] = [
+    Comparison {
+        file: "fetch",
+        title: "Pipelined Fetch and the baseline pull",
+        explanation: "A pipelined follower keeps four Fetch requests in flight. The baseline keeps \
+                      one, as Kafka does. By default, a follower pipelines if its leader is \
+                      distant or the load is high.",
+        sides: [
+            ("Quorate, pipelined", "fetch.pipeline.depth=4"),
+            ("Quorate, baseline pull", "fetch.pipeline.depth=1"),
+        ],
+    },
+    Comparison {
+        file: "loops",
+        title: "Fused and split loops",
+        explanation: "The raft loop and the log writer share a thread if they are fused. By \
+                      default, they are split on hosts with at least four CPUs.",
+        sides: [
+            ("Quorate, fused", "quorate.cores=fused"),
+            ("Quorate, split", "quorate.cores=split"),
+        ],
+    },
+];
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    let out = &arguments.out;
+    if ![0, 3].contains(&arguments.addresses.len()) {
+        return Err("--addresses needs one address for each of the three hosts".into());
+    }
+    let path = out.join(PAGE_FILE);
+    let is_repeated = fs::read_to_string(&path).is_ok_and(|html| page::is_unfinished(&html));
+    if !is_repeated
+        && out
+            .read_dir()
+            .is_ok_and(|mut entries| entries.next().is_some())
+    {
+        return Err(format!("{} is not empty. Choose another --out", out.display()).into());
+    }
+    let program = arguments.quorate.clone().map_or_else(own_quorate, Ok)?;
+    step(1, "Copying the binaries, and timing each disk and link");
+    let mut hosts = Vec::new();
+    for (index, target) in arguments.targets.iter().enumerate() {
+        let address = arguments.addresses.get(index).copied();
+        hosts.push(Remote::connect(target, &arguments.via, address, &program)?);
+    }
+    let fleet = Fleet::new(hosts, arguments.base_port, &arguments.set)?;
+    fs::create_dir_all(out).map_err(|error| format!("cannot create {}: {error}", out.display()))?;
+    if is_repeated {
+        eprintln!("Replacing the unfinished run in {}", out.display());
+        remove_results(out)?;
+    }
+    let names =
+        [0, 1, 2].map(|index| format!("host {} ({})", index + 1, arguments.targets[index].host));
+    let mut session = Session {
+        arguments,
+        fleet: &fleet,
+        survey: Survey::confirmed(|| fleet.survey(names.clone()))?,
+        conclusions: Vec::new(),
+        page: Page::new(),
+    };
+    for finding in session.survey.findings() {
+        eprintln!("{finding}");
+    }
+    eprintln!("{} is updated after each step", path.display());
+    let outcome = session.measure().map_err(|error| fleet.explain(&*error));
+    let failure = outcome
+        .as_ref()
+        .err()
+        .map(|cause| format!("ended early: {cause}"));
+    session.save(failure.as_deref())?;
+    println!("{}", path.display());
+    Ok(outcome?)
+}
+
+/// Removes the data files of an earlier run, and leaves all other files alone.
+fn remove_results(out: &Path) -> Outcome<()> {
+    let sweeps = COMPARISONS.iter().map(|one| one.file).chain(["load"]);
+    let files = sweeps.flat_map(|name| ["csv", "hlog", "svg"].map(|kind| format!("{name}.{kind}")));
+    let others = ["failover.csv", "leader.svg", "follower.svg"].map(str::to_owned);
+    for path in files.chain(others).map(|file| out.join(file)) {
+        if path.exists() {
+            fs::remove_file(&path)
+                .map_err(|error| format!("cannot remove {}: {error}", path.display()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Summarizes the closed loops of a sweep. Returns `None` unless it has Quorate and the floor.
+fn conclude(summary: &Summary<'_>) -> Option<String> {
+    let latency = |system| {
+        let millis = summary.spread(system, (Load::Closed(1, 1), Figure::P50))?;
+        Some(duration(millis.median * 1e3))
+    };
+    let rate = summary.spread(QUORATE, (Load::Closed(BUSY_CLIENTS, 1), Figure::Rate));
+    let throughput = rate.map(|rate| {
+        let rate = rounded(rate.median, 3);
+        format!(" With {BUSY_CLIENTS} in flight, the quorum makes {rate} commits per second.")
+    });
+    Some(format!(
+        "A single commit takes {}. The same disk and network work without a protocol takes {}.{}",
+        latency(QUORATE)?,
+        latency(FLOOR)?,
+        throughput.unwrap_or_default()
+    ))
+}
+
+fn step(number: usize, title: &str) {
+    eprintln!("== Step {number} of 6: {title}");
+}
+
+struct Session<'a> {
+    arguments: &'a Arguments,
+    fleet: &'a Fleet,
+    survey: Survey,
+    /// The main results so far, as sentences for the top of the page.
+    conclusions: Vec<String>,
+    /// The sections of the steps so far.
+    page: Page,
+}
+
+impl Session<'_> {
+    fn measure(&mut self) -> Outcome<()> {
+        let fleet = self.fleet;
+        self.begin(2, "Quorate and the floor of these hosts")?;
+        self.page.paragraph(
+            "The floor does the disk and network work of a commit without any protocol. The \
+             distance between both lines is what Quorate adds. For one client, the table shows the \
+             faster of two floors: with blocking calls, and with asynchronous I/O.",
+        );
+        if fleet.hosts.iter().any(|host| !host.facts.has_uring) {
+            self.page.paragraph(
+                "On hosts without io_uring, both Quorate and the floor use threads for their \
+                 asynchronous I/O. The last table names those hosts.",
+            );
+        }
+        let quorum = fleet.start_quorum(0, None)?;
+        let subjects = [
+            Subject::new(FLOOR, |plan| fleet.run_floor("blocking", plan))
+                .variant("(blocking)", Plan::is_lone),
+            Subject::new(FLOOR, |plan| fleet.run_floor("ring", plan)).variant("(ring)", |_| true),
+            Subject::new(QUORATE, |plan| quorum.run(plan)),
+        ];
+        self.sweep("load", &subjects)?;
+        drop(subjects);
+        drop(quorum);
+        for (number, comparison) in (3..).zip(&COMPARISONS) {
+            self.begin(number, comparison.title)?;
+            self.page.paragraph(comparison.explanation);
+            let mut subjects = Vec::new();
+            for (slot, (name, setting)) in (0..).zip(comparison.sides) {
+                let quorum = fleet.start_quorum(slot, Some(setting))?;
+                subjects.push(Subject::new(name, move |plan| quorum.run(plan)));
+            }
+            self.sweep(comparison.file, &subjects)?;
+        }
+        self.begin(5, "Failover")?;
+        let quorum = fleet.start_quorum(0, None)?;
+        self.failover(&quorum)?;
+        self.begin(6, "Flamegraphs")?;
+        self.flamegraphs(&quorum)
+    }
+
+    fn begin(&mut self, number: usize, title: &str) -> Outcome<()> {
+        self.save(Some(&format!(
+            "was interrupted in step {number} of 6, or is still in progress."
+        )))?;
+        step(number, title);
+        self.page.heading(title);
+        Ok(())
+    }
+
+    /// Replaces the page atomically with the conclusion, the steps so far and the method.
+    fn save(&self, unfinished: Option<&str>) -> Outcome<()> {
+        let mut page = Page::new();
+        page.heading("Conclusion");
+        let findings = self.survey.findings();
+        for finding in &findings {
+            page.finding(finding);
+        }
+        page.paragraph(if findings.is_empty() {
+            "No disk and no link is much slower than the others."
+        } else {
+            "A commit waits for two of the three hosts. So one slow follower may not show in the \
+             commit latency until another host is down."
+        });
+        page.paragraph(&self.conclusions.join(" "));
+        page.table(&self.survey.table());
+        page.paragraph(
+            "Each figure below is a median. If its runs differed, their range follows. A dash or a \
+             missing point means that the load was out of reach, or that a run had too few samples \
+             for that percentile.",
+        );
+        page.append(&self.page);
+        self.describe_method(&mut page);
+        let path = self.arguments.out.join(PAGE_FILE);
+        let temporary = path.with_extension("tmp");
+        fs::write(&temporary, page.finish(unfinished))
+            .and_then(|()| fs::rename(&temporary, &path))
+            .map_err(|error| format!("cannot write {}: {error}", path.display()).into())
+    }
+
+    fn sweep(&mut self, file: &str, subjects: &[Subject<'_>]) -> Outcome<()> {
+        let path = |extension| self.arguments.out.join(file).with_extension(extension);
+        let mut sweep = Sweep::new(&self.arguments.method);
+        sweep.histograms = HistogramLog::open(Some(&path("hlog")))?;
+        sweep.closed(subjects, 1, 1)?;
+        sweep.closed(subjects, BUSY_CLIENTS, 1)?;
+        let closed = Summary(&sweep.runs).table();
+        let closed_runs = sweep.runs.len();
+        sweep.open(subjects, 1)?;
+        self.fleet.check()?;
+        table::write_rows(&path("csv"), &sweep.runs)?;
+        let open = Summary(&sweep.runs[closed_runs..]);
+        open.draw(&path("svg"), "Commit latency by offered load")?;
+        self.conclusions.extend(conclude(&Summary(&sweep.runs)));
+        self.page.table(&closed);
+        self.page
+            .picture(&path("svg"), "commit latency by offered load")?;
+        self.page
+            .folded_table("The figures of this picture", &open.table());
+        self.page
+            .links(&[format!("{file}.csv"), format!("{file}.hlog")]);
+        Ok(())
+    }
+
+    fn failover(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
+        let mut pauses = Vec::new();
+        for round in 1..=self.arguments.method.rounds {
+            let voters = Vec::from_iter((1..).zip(quorum.addresses.servers()));
+            let mut writers = Writers::start(&voters, 256)?;
+            writers.wait_for_commit_of(1)?;
+            let start = Instant::now();
+            quorum.kill(0)?;
+            let change = writers.next_change_from(1, start)?;
+            drop(writers);
+            let pause = change.at.saturating_duration_since(change.last_before);
+            eprintln!("round {round}: no commit for {pause:.1?}");
+            pauses.push(pause.as_micros() as f64 / 1e3);
+            quorum.start(0)?;
+            quorum.lead_from_first_host()?;
+        }
+        let rows = Vec::from_iter(pauses.iter().map(|pause| json!({ "pause_ms": pause })));
+        table::write(
+            &self.arguments.out.join("failover.csv"),
+            &["pause_ms"],
+            &rows,
+        )?;
+        let pause = Spread::of(pauses);
+        self.conclusions.extend(pause.map(|millis| {
+            let pause = duration(millis.median * 1e3);
+            format!("Commits pause for {pause} when the leader is killed.")
+        }));
+        self.page.paragraph(&format!(
+            "When the leader's process was killed, {} ms passed between its last commit and the \
+             next leader's first one. A client was already connected to each voter. A host that \
+             hangs or loses power takes longer to detect, because its connections stay open.",
+            Spread::cell(pause)
+        ));
+        self.page.links(&["failover.csv".to_owned()]);
+        Ok(())
+    }
+
+    fn flamegraphs(&mut self, quorum: &ScratchQuorum<'_>) -> Outcome<()> {
+        let leader = quorum.addresses.leader()?;
+        for (index, role) in ["leader", "follower"].into_iter().enumerate() {
+            let is_done = AtomicBool::new(false);
+            let stacks = thread::scope(|scope| {
+                let generator = scope.spawn(|| {
+                    let plan = Plan {
+                        clients: FLAME_CLIENTS,
+                        ..Plan::one_client(0.7)
+                    };
+                    while !is_done.load(Ordering::Relaxed) {
+                        load::run(&leader, &plan).map_err(|error| error.to_string())?;
+                    }
+                    Ok::<_, String>(())
+                });
+                let stacks = quorum.profile(
+                    index,
+                    (2.0 * self.arguments.method.seconds).clamp(1.0, 10.0),
+                );
+                is_done.store(true, Ordering::Relaxed);
+                generator
+                    .join()
+                    .map_err(|_| "the load generator panicked")??;
+                stacks
+            });
+            match stacks {
+                Ok(stacks) => {
+                    let (file, title) = (
+                        format!("{role}.svg"),
+                        format!("The {role}, with {FLAME_CLIENTS} commits in flight"),
+                    );
+                    let path = self.arguments.out.join(&file);
+                    flame::render(&stacks, &title, &path)?;
+                    self.page.picture(&path, &title)?;
+                    self.page.links(&[file]);
+                }
+                Err(error) => {
+                    let text = format!("There is no flamegraph of the {role}. {error}");
+                    eprintln!("{text}");
+                    self.page.paragraph(&text);
+                }
+            }
+        }
+        self.fleet.check()
+    }
+
+    fn describe_method(&self, page: &mut Page) {
+        let Method {
+            rounds, seconds, ..
+        } = self.arguments.method;
+        let hosts = &self.fleet.hosts;
+        page.heading("Hosts and method");
+        let mut table = vec![
+            ["host", "address", "directory", "I/O", "machine"]
+                .map(str::to_owned)
+                .to_vec(),
+        ];
+        for (host, target) in hosts.iter().zip(&self.arguments.targets) {
+            let engine = if host.facts.has_uring {
+                "io_uring"
+            } else {
+                "threads"
+            };
+            table.push(vec![
+                target.host.clone(),
+                host.address.to_string(),
+                target.dir.clone(),
+                engine.to_owned(),
+                host.facts.machine.clone(),
+            ]);
+        }
+        page.table(&table);
+        let changes = String::from_iter(
+            self.arguments
+                .set
+                .iter()
+                .map(|setting| format!(", and for {setting}")),
+        );
+        page.paragraph(&format!(
+            "Measured on {} with {}. The voters had the defaults of quorate start, except for a \
+             retention of {} MiB, which excludes conditional writes{changes}. The first host was \
+             made the leader.",
+            time::UtcDateTime::now().date(),
+            hosts[0].facts.version,
+            fleet::RETENTION_BYTES >> 20
+        ));
+        page.paragraph(&format!(
+            "Runs for each figure: {rounds}, of {seconds} s each. The compared systems took turns. \
+             Under an offered load, latency counts from the time at which a commit was due."
+        ));
+        page.paragraph(
+            "One thread on the machine that ran the command sent records of 256 bytes over one \
+             connection. So all latencies include the round trip from there to the leader, and \
+             that thread can limit the highest rate.",
+        );
+    }
+}

@@ -1,0 +1,254 @@
+//! The process that `hosts` starts in its scratch directory on each host. It reads one request in
+//! JSON from each line of its input, and answers each with one line.
+
+use super::survey::Timing;
+use crate::commands::own_hosts::flame;
+use crate::measure::{Outcome, machine};
+use crate::systems::floor::bound;
+use crate::systems::processes::output_of;
+use quorate_testbed::{Process, poll_until};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Write};
+use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::sync::mpsc::channel;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+/// The start of each response, which sets it apart from the output of login scripts.
+pub(super) const MARKER: &str = "quorate-bench-agent:";
+/// The time without a request or a heartbeat (an empty line) after which the agent gives up.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const LOG_LINES_SHOWN: usize = 5;
+
+#[derive(Serialize, Deserialize)]
+pub(super) enum Request {
+    /// Responds with [`Facts`] in JSON.
+    Describe,
+    /// Listens on these addresses in place of the previous ones.
+    Listen(Vec<SocketAddr>),
+    /// Checks that these addresses accept connections.
+    Connect(Vec<SocketAddr>),
+    /// Responds with the [`Timing`] of a small write and its fsync, in JSON.
+    TimeFsync,
+    /// Serves one measurement of round trips on this address.
+    Echo(SocketAddr),
+    /// Responds with the [`Timing`] of a round trip to this address, in JSON.
+    TimeRoundTrip(SocketAddr),
+    /// Starts a member of the floor with these arguments, and waits until it listens.
+    StartFloor(Vec<String>),
+    /// Runs `quorate` with these arguments to its end.
+    Run(Vec<String>),
+    StartVoter {
+        slot: u16,
+        arguments: Vec<String>,
+    },
+    KillVoter {
+        slot: u16,
+    },
+    /// Kills a voter, and deletes its data.
+    RemoveVoter {
+        slot: u16,
+    },
+    /// Responds with a voter's folded stacks.
+    Profile {
+        slot: u16,
+        seconds: f64,
+    },
+    /// Fails if a voter has exited by itself.
+    Check,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Facts {
+    pub(super) machine: String,
+    pub(super) version: String,
+    pub(super) free_bytes: u64,
+    pub(super) has_uring: bool,
+    /// The local address of the ssh connection, if there is one.
+    pub(super) ssh_address: Option<IpAddr>,
+}
+
+struct Agent {
+    /// The thread that reads the requests, which ends with the input.
+    reader: JoinHandle<()>,
+    voters: BTreeMap<u16, Process>,
+    floor: Option<Process>,
+    listeners: Vec<TcpListener>,
+}
+
+pub(crate) fn run() -> Outcome<()> {
+    let (sender, lines) = channel();
+    let reader = thread::spawn(move || {
+        let _ = io::stdin()
+            .lines()
+            .map_while(Result::ok)
+            .try_for_each(|line| sender.send(line));
+    });
+    let mut agent = Agent {
+        reader,
+        voters: BTreeMap::new(),
+        floor: None,
+        listeners: Vec::new(),
+    };
+    respond(Ok(String::new()))?;
+    while let Ok(line) = lines.recv_timeout(SILENCE_MAX) {
+        if !line.is_empty() {
+            respond(agent.handle(serde_json::from_str(&line)?))?;
+        }
+    }
+    Ok(())
+}
+
+fn respond(outcome: Outcome<String>) -> Outcome<()> {
+    let response = serde_json::to_string(&outcome.map_err(|error| error.to_string()))?;
+    Ok(writeln!(io::stdout(), "{MARKER}{response}")?)
+}
+
+/// Returns a command for the copy of `quorate`. It gets no environment, where variables could point
+/// it at the files or addresses of a real quorum.
+fn quorate() -> Command {
+    let mut command = Command::new("./quorate");
+    command.env_clear().stdin(Stdio::null());
+    command
+}
+
+pub(super) fn connect_to_all(addresses: &[SocketAddr]) -> Outcome<()> {
+    for address in addresses {
+        TcpStream::connect_timeout(address, CONNECT_TIMEOUT).map_err(|error| {
+            format!("cannot connect to {address}: {error}. Open that port, or correct --addresses")
+        })?;
+    }
+    Ok(())
+}
+
+pub(super) fn time_round_trip(address: SocketAddr) -> Outcome<Timing> {
+    let stream = TcpStream::connect_timeout(&address, CONNECT_TIMEOUT)?;
+    Ok(Timing::of(&bound::round_trips(stream)?))
+}
+
+impl Agent {
+    fn handle(&mut self, request: Request) -> Outcome<String> {
+        match request {
+            Request::Describe => return Ok(serde_json::to_string(&describe()?)?),
+            Request::Listen(addresses) => self.listen(&addresses)?,
+            Request::Connect(addresses) => connect_to_all(&addresses)?,
+            Request::TimeFsync => {
+                // The copied binaries must not be written back during a measurement.
+                for binary in ["quorate", "quorate-bench"] {
+                    File::open(binary)?.sync_all()?;
+                }
+                let flushes = bound::flushes(&std::env::current_dir()?, 1)?;
+                return Ok(serde_json::to_string(&Timing::of(&flushes))?);
+            }
+            Request::Echo(address) => {
+                bound::start_echo(address)?;
+            }
+            Request::TimeRoundTrip(address) => {
+                return Ok(serde_json::to_string(&time_round_trip(address)?)?);
+            }
+            Request::StartFloor(arguments) => self.start_floor(&arguments)?,
+            Request::Run(arguments) => self.run_command(&arguments)?,
+            Request::StartVoter { slot, arguments } => {
+                let mut command = quorate();
+                command.args(arguments).arg(format!("--dir=voter-{slot}"));
+                command
+                    .stdout(Stdio::null())
+                    .stderr(File::create(format!("voter-{slot}.log"))?);
+                self.voters.insert(slot, Process::spawn(&mut command)?);
+            }
+            Request::KillVoter { slot } => drop(self.voters.remove(&slot)),
+            Request::RemoveVoter { slot } => {
+                // A voter that has failed stays in the list, so that `Check` can say why.
+                self.voters
+                    .retain(|other, voter| *other != slot || voter.has_exited());
+                fs::remove_dir_all(format!("voter-{slot}"))?;
+            }
+            Request::Profile { slot, seconds } => {
+                let voter = self.voters.get(&slot).ok_or("the voter does not run")?;
+                return flame::profile_process(voter.id(), seconds, Path::new("."));
+            }
+            Request::Check => self.check()?,
+        }
+        Ok(String::new())
+    }
+
+    /// Runs `quorate`, but does not let its retries delay the cleanup.
+    fn run_command(&self, arguments: &[String]) -> Outcome<()> {
+        const LOG: &str = "command.log";
+        let mut command = Process::spawn(
+            quorate()
+                .args(arguments)
+                .stdout(Stdio::null())
+                .stderr(File::create(LOG)?),
+        )?;
+        poll_until(SILENCE_MAX, || {
+            (command.has_exited() || self.reader.is_finished()).then_some(())
+        });
+        match command.try_wait()? {
+            Some(status) if status.success() => Ok(()),
+            _ => Err(fs::read_to_string(LOG)?.trim().into()),
+        }
+    }
+
+    fn listen(&mut self, addresses: &[SocketAddr]) -> Outcome<()> {
+        self.listeners.clear();
+        for address in addresses {
+            self.listeners
+                .push(TcpListener::bind(address).map_err(|error| {
+                    format!(
+                        "cannot listen on {address}: {error}. Change --base-port or --addresses"
+                    )
+                })?);
+        }
+        Ok(())
+    }
+
+    fn start_floor(&mut self, arguments: &[String]) -> Outcome<()> {
+        self.floor = None;
+        let mut command = Command::new("./quorate-bench");
+        command
+            .args(["floor-member", "--dir"])
+            .arg(std::env::current_dir()?)
+            .args(arguments);
+        let member = self.floor.insert(Process::spawn(
+            command.stdin(Stdio::null()).stdout(Stdio::piped()),
+        )?);
+        let output = member.stdout.take().expect("the output is piped");
+        match BufReader::new(output).read_line(&mut String::new())? {
+            0 => Err("the floor's member did not start, for the reason above".into()),
+            _ => Ok(()),
+        }
+    }
+
+    fn check(&mut self) -> Outcome<()> {
+        for (slot, voter) in &mut self.voters {
+            if let Some(status) = voter.try_wait()? {
+                let log = fs::read_to_string(format!("voter-{slot}.log"))?;
+                let lines = Vec::from_iter(log.lines());
+                let last = lines[lines.len().saturating_sub(LOG_LINES_SHOWN)..].join("\n");
+                return Err(format!("the voter has ended ({status}):\n{last}").into());
+            }
+        }
+        Ok(())
+    }
+}
+
+fn describe() -> Outcome<Facts> {
+    let space = rustix::fs::statvfs(".")?;
+    let connection = std::env::var("SSH_CONNECTION").unwrap_or_default();
+    Ok(Facts {
+        machine: machine::describe(&std::env::current_dir()?)?,
+        version: output_of(quorate().arg("--version"))?.trim().to_owned(),
+        has_uring: machine::has_uring(),
+        free_bytes: space.f_bavail * space.f_frsize,
+        ssh_address: connection
+            .split(' ')
+            .nth(2)
+            .and_then(|address| address.parse().ok()),
+    })
+}

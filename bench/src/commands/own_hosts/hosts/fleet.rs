@@ -1,0 +1,217 @@
+//! Runs scratch quorums and the floor on the three hosts.
+//!
+//! Each host has five ports of its own, so that one machine can stand in for several hosts. One is
+//! for the floor, and two are for each of the two quorums that can run at once (the *slots*).
+
+use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all, time_round_trip};
+use super::remote::Remote;
+use super::survey::{LINKS, Survey, Timing};
+use crate::measure::{Latencies, Outcome, Plan};
+use crate::systems::default_quorum::Addresses;
+use crate::systems::floor;
+use crate::systems::processes::poll_with_pause;
+use std::error::Error;
+use std::net::{SocketAddr, TcpStream};
+use std::time::Duration;
+
+pub(super) const RETENTION_BYTES: u64 = 256 << 20;
+const PORTS_PER_HOST: u16 = 5;
+const FLOOR_PORT: u16 = 4;
+const RETRY_LIMIT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+pub(super) struct Fleet {
+    pub(super) hosts: Vec<Remote>,
+    base_port: u16,
+    settings: Vec<String>,
+}
+
+impl Fleet {
+    /// Checks that all ports are free, so that no load can reach somebody else's quorum, and that
+    /// every machine can connect to them.
+    pub(super) fn new(hosts: Vec<Remote>, base_port: u16, settings: &[String]) -> Outcome<Self> {
+        let fleet = Self {
+            hosts,
+            base_port,
+            settings: settings.to_vec(),
+        };
+        let mut all = Vec::new();
+        for (index, host) in fleet.hosts.iter().enumerate() {
+            let own = Vec::from_iter((0..PORTS_PER_HOST).map(|port| fleet.address(index, port)));
+            all.extend(&own);
+            host.ask(&Request::Listen(own))?;
+        }
+        connect_to_all(&all).map_err(|error| format!("this machine {error}"))?;
+        fleet.ask_all(&Request::Connect(all))?;
+        fleet.ask_all(&Request::Listen(Vec::new()))?;
+        Ok(fleet)
+    }
+
+    fn address(&self, host: usize, port: u16) -> SocketAddr {
+        SocketAddr::new(
+            self.hosts[host].address,
+            self.base_port + host as u16 * PORTS_PER_HOST + port,
+        )
+    }
+
+    fn ask_all(&self, request: &Request) -> Outcome<()> {
+        self.hosts
+            .iter()
+            .try_for_each(|host| host.ask(request).map(drop))
+    }
+
+    /// Fails if a host or a voter is gone. Two voters would still commit, but with other figures.
+    pub(super) fn check(&self) -> Outcome<()> {
+        self.ask_all(&Request::Check)
+    }
+
+    /// Returns the failure of a host or a voter, which is the likely cause of `error`, or else
+    /// `error` itself.
+    pub(super) fn explain(&self, error: &dyn Error) -> String {
+        self.check()
+            .err()
+            .map_or_else(|| error.to_string(), |cause| cause.to_string())
+    }
+
+    /// Measures each disk and each link by itself, while nothing else runs.
+    pub(super) fn survey(&self, names: [String; 3]) -> Outcome<Survey> {
+        let time = |host: usize, request| -> Outcome<Timing> {
+            Ok(serde_json::from_str(&self.hosts[host].ask(&request)?)?)
+        };
+        let echo = |host: usize| {
+            let address = self.address(host, FLOOR_PORT);
+            self.hosts[host]
+                .ask(&Request::Echo(address))
+                .map(|_| address)
+        };
+        let fsync = |host| time(host, Request::TimeFsync);
+        let link = |(from, to)| time(from, Request::TimeRoundTrip(echo(to)?));
+        Ok(Survey {
+            names,
+            fsyncs: [fsync(0)?, fsync(1)?, fsync(2)?],
+            links: [link(LINKS[0])?, link(LINKS[1])?, link(LINKS[2])?],
+            client: time_round_trip(echo(0)?)?,
+        })
+    }
+
+    pub(super) fn run_floor(&self, engine: &str, plan: &Plan) -> Outcome<Latencies> {
+        let address = |host| self.address(host, FLOOR_PORT);
+        for host in [2, 1, 0] {
+            let mut arguments = vec![
+                format!("--engine={engine}"),
+                format!("--listen={}", address(host)),
+            ];
+            if host == 0 {
+                arguments
+                    .extend([1, 2].map(|follower| format!("--follower={}", address(follower))));
+            }
+            self.hosts[host].ask(&Request::StartFloor(arguments))?;
+        }
+        floor::pipelined::run(
+            TcpStream::connect_timeout(&address(0), CONNECT_TIMEOUT)?,
+            plan,
+        )
+    }
+
+    pub(super) fn start_quorum(
+        &self,
+        slot: u16,
+        setting: Option<&str>,
+    ) -> Outcome<ScratchQuorum<'_>> {
+        let mut settings = self.settings.clone();
+        if let Some(setting) = setting {
+            settings.retain(|other| other.split('=').next() != setting.split('=').next());
+            settings.push(setting.to_owned());
+        }
+        let addresses = Addresses([0, 1, 2].map(|host| self.address(host, 2 * slot)));
+        let quorum = ScratchQuorum {
+            fleet: self,
+            slot,
+            settings,
+            addresses,
+        };
+        (0..self.hosts.len()).try_for_each(|host| quorum.start(host))?;
+        self.retry(
+            &self.hosts[0],
+            &Request::Connect(quorum.addresses.0.to_vec()),
+        )?;
+        quorum.lead_from_first_host()?;
+        self.retry(
+            &self.hosts[0],
+            &Request::Run(quorum.addresses.retention_arguments(RETENTION_BYTES)),
+        )?;
+        // The voters choose their flush method during their first commits.
+        quorum.run(&Plan::one_client(0.5))?;
+        Ok(quorum)
+    }
+
+    /// Repeats a request until it succeeds, unless a voter fails meanwhile.
+    fn retry(&self, host: &Remote, request: &Request) -> Outcome<()> {
+        let mut outcome = Ok(());
+        poll_with_pause(RETRY_LIMIT, RETRY_PAUSE, || {
+            outcome = host.ask(request).map(drop);
+            (outcome.is_ok() || self.check().is_err()).then_some(())
+        });
+        outcome
+    }
+}
+
+/// A quorum with a voter on each host. Dropping it removes the voters and their data.
+pub(super) struct ScratchQuorum<'a> {
+    fleet: &'a Fleet,
+    slot: u16,
+    settings: Vec<String>,
+    pub(super) addresses: Addresses,
+}
+
+impl ScratchQuorum<'_> {
+    pub(super) fn start(&self, index: usize) -> Outcome<()> {
+        let (host, client) = (&self.fleet.hosts[index], self.addresses.0[index]);
+        // The ring of a killed voter keeps its listeners open for a moment.
+        let peer = self.addresses.peer(index);
+        self.fleet
+            .retry(host, &Request::Listen(vec![client, peer]))?;
+        host.ask(&Request::Listen(Vec::new()))?;
+        let arguments = self.addresses.start_arguments(index, &self.settings);
+        host.ask(&Request::StartVoter {
+            slot: self.slot,
+            arguments,
+        })
+        .map(drop)
+    }
+
+    pub(super) fn kill(&self, host: usize) -> Outcome<()> {
+        self.fleet.hosts[host]
+            .ask(&Request::KillVoter { slot: self.slot })
+            .map(drop)
+    }
+
+    pub(super) fn lead_from_first_host(&self) -> Outcome<()> {
+        let transfer = Request::Run(self.addresses.quorum_arguments("transfer --to=1"));
+        self.fleet.retry(&self.fleet.hosts[0], &transfer)
+    }
+
+    pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
+        self.fleet.check()?;
+        if self.addresses.leader_index()? != 0 {
+            self.lead_from_first_host()?;
+        }
+        self.addresses.run(plan)
+    }
+
+    pub(super) fn profile(&self, host: usize, seconds: f64) -> Outcome<String> {
+        self.fleet.hosts[host].ask(&Request::Profile {
+            slot: self.slot,
+            seconds,
+        })
+    }
+}
+
+impl Drop for ScratchQuorum<'_> {
+    fn drop(&mut self) {
+        for host in &self.fleet.hosts {
+            // After a failure, the agent removes everything when it ends.
+            let _ = host.ask(&Request::RemoveVoter { slot: self.slot });
+        }
+    }
+}

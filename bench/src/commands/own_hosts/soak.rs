@@ -1,0 +1,146 @@
+//! The `soak` benchmark: one long open loop with retention, and its latency, memory and disk use
+//! over time.
+
+use crate::clients::load;
+use crate::measure::latency::HistogramLog;
+use crate::measure::meter::resident_mib;
+use crate::measure::sweep::{OPEN_LOOP_CLIENTS, parse_seconds};
+use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::systems::default_quorum::DefaultQuorum;
+use crate::systems::quorate::QuorumArguments;
+use clap::value_parser;
+use serde::Serialize;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Duration of the run
+    #[arg(long, default_value_t = 1800.0, value_parser = parse_seconds)]
+    seconds: f64,
+    /// Number of equal intervals that are reported
+    #[arg(long, default_value_t = 120, value_parser = value_parser!(u32).range(1..))]
+    intervals: u32,
+    /// Commits of 256 bytes to begin per second
+    #[arg(long, default_value_t = 25_000, value_parser = value_parser!(u32).range(1..=10_000_000))]
+    rate: u32,
+    /// The log's retention.bytes
+    #[arg(long, default_value_t = 1 << 30, value_name = "BYTES")]
+    retention: u64,
+    /// Write the histogram of each interval to this file, in HdrHistogram's log format
+    #[arg(long, value_name = "FILE")]
+    histograms: Option<PathBuf>,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+/// The commits that were due in one interval, and the largest voter at its end.
+#[derive(Serialize)]
+struct Interval {
+    end_s: f64,
+    commits: u64,
+    p50_us: f64,
+    p99_us: f64,
+    p999_us: f64,
+    max_us: f64,
+    memory_mib: f64,
+    disk_mib: u64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    // Fail now, and not after the run.
+    let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    let quorum = DefaultQuorum::start(&arguments.home.setup())?;
+    quorum.retain(arguments.retention)?;
+    let plan = Plan {
+        clients: OPEN_LOOP_CLIENTS,
+        connections: 1,
+        rate: Some(arguments.rate.into()),
+        ..Plan::one_client(arguments.seconds)
+    };
+    let length = plan.duration / arguments.intervals;
+    let (finished, intervals) = channel();
+    let addresses = &quorum.addresses;
+    // The load has its own thread, so that reading the sizes delays no commit.
+    let generate = move || {
+        let (mut latencies, mut end) = (Latencies::new(), None);
+        let outcome = load::stream(&|| addresses.leader(), &plan, &mut |commit| {
+            if !commit.is_measured {
+                return;
+            }
+            let end = end.get_or_insert(commit.start + length);
+            while commit.start >= *end {
+                *end += length;
+                let _ = finished.send(std::mem::replace(&mut latencies, Latencies::new()));
+            }
+            latencies.record(commit.latency);
+        });
+        let _ = finished.send(latencies);
+        outcome.map_err(|error| error.to_string())
+    };
+    std::thread::scope(|scope| {
+        let generator = scope.spawn(generate);
+        let rows = observe(arguments, &quorum, length, intervals, histograms)?;
+        generator
+            .join()
+            .map_err(|_| "the load generator panicked")??;
+        output::finish(arguments.json, &rows)
+    })
+}
+
+fn observe(
+    arguments: &Arguments,
+    quorum: &DefaultQuorum,
+    length: Duration,
+    intervals: Receiver<Latencies>,
+    mut histograms: HistogramLog,
+) -> Outcome<Vec<Interval>> {
+    let mut rows = Vec::new();
+    for (number, latencies) in (1..).zip(intervals) {
+        histograms.add("soak", length, &latencies)?;
+        let mut memory_mib = 0.0;
+        for process in quorum.processes.ids() {
+            memory_mib = resident_mib(&[process])?.round().max(memory_mib);
+        }
+        let row = Interval {
+            end_s: (length * number).as_secs_f64(),
+            commits: latencies.count(),
+            p50_us: latencies.quantile_us(0.5),
+            p99_us: latencies.quantile_us(0.99),
+            p999_us: latencies.quantile_us(0.999),
+            max_us: latencies.max_us(),
+            memory_mib,
+            disk_mib: quorum
+                .data_dirs
+                .iter()
+                .map(|dir| allocated_bytes(dir) >> 20)
+                .fold(0, u64::max),
+        };
+        let Interval {
+            end_s,
+            p50_us,
+            p99_us,
+            disk_mib,
+            ..
+        } = row;
+        let sizes = format!("{memory_mib} MiB of memory, {disk_mib} MiB on disk");
+        output::print_line(
+            arguments.json,
+            format!("{end_s:6.0} s: p50 {p50_us} us, p99 {p99_us} us, {sizes}"),
+        );
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// Returns the disk space of a file or a directory tree. Files may vanish meanwhile.
+fn allocated_bytes(path: &Path) -> u64 {
+    let entries = path.read_dir().into_iter().flatten().flatten();
+    let below: u64 = entries.map(|entry| allocated_bytes(&entry.path())).sum();
+    below + path.metadata().map_or(0, |found| found.blocks() * 512)
+}

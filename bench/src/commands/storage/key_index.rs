@@ -1,0 +1,217 @@
+//! The `key-index` benchmark, which measures how one voter's memory use and its startup, get and
+//! list times grow with the number of keys.
+
+use crate::clients::key_calls::connect;
+use crate::commands::local_quorum::reading::evict_from_cache;
+use crate::measure::latency::median;
+use crate::measure::meter::number_after;
+use crate::measure::tasks::{all, block_on};
+use crate::measure::{Latencies, Outcome, output};
+use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use quorate_client::{Condition, Write};
+use serde::Serialize;
+use std::net::TcpStream;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+use std::{fs, io, thread};
+
+const VOTER: i32 = 1;
+
+/// The number of keys per batch when filling the log.
+const BATCH: usize = 1000;
+const BATCHES_IN_FLIGHT: usize = 16;
+
+const GETS: usize = 200;
+
+/// The prefix shared by exactly the first [`LISTED`] keys.
+const PREFIX: &str = "key-0000000000";
+const LISTED: usize = 100;
+
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Numbers of keys, ascending
+    #[arg(long, value_delimiter = ',', default_value = "100000,1000000,10000000")]
+    keys: Vec<usize>,
+    /// Number of starts and lists for each number of keys
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Row {
+    keys: usize,
+    index_bytes_per_key: f64,
+    /// The voter's resident memory after the keys were written.
+    loaded_mib: f64,
+    started_mib: f64,
+    start_s: f64,
+    get_p50_us: f64,
+    /// The KiB read from disk per get, which confirms that the values were not cached.
+    disk_kib_per_get: f64,
+    list_s: f64,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
+    if !arguments.keys.is_sorted() || arguments.keys.first() < Some(&BATCH) {
+        return Err(format!("--keys: ascending numbers of at least {BATCH}").into());
+    }
+    let mut quorum = Quorum::start(&Setup {
+        voters: 1,
+        is_unpinned: true,
+        ..arguments.home.setup()
+    })?;
+    quorum.switch_conditions_on()?;
+    let (mut rows, mut filled) = (Vec::new(), 0);
+    for &keys in &arguments.keys {
+        eprintln!("filling the log to {keys} keys");
+        block_on(fill(&quorum, filled..keys))?;
+        filled = keys;
+        let row = measure(&mut quorum, keys, arguments.rounds)?;
+        let text = format!(
+            "{keys} keys: {:.1} bytes each, {:.0} MiB resident, start {:.2} s, get {:.0} us, \
+             list {:.2} s",
+            row.index_bytes_per_key, row.loaded_mib, row.start_s, row.get_p50_us, row.list_s
+        );
+        output::print_line(arguments.json, text);
+        rows.push(row);
+    }
+    output::finish(arguments.json, &rows)
+}
+
+fn key(number: usize) -> String {
+    format!("key-{number:012}")
+}
+
+fn value(number: usize) -> [u8; 16] {
+    (number as u128).to_be_bytes()
+}
+
+fn put(number: usize) -> Write {
+    Write::put(key(number), value(number))
+}
+
+async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
+    let (client, Range { start, end }) = (connect(quorum).await?, numbers);
+    let writers = (0..BATCHES_IN_FLIGHT).map(|writer| {
+        let client = client.clone();
+        async move {
+            for first in (start + writer * BATCH..end).step_by(BATCHES_IN_FLIGHT * BATCH) {
+                let writes: Vec<_> = (first..end.min(first + BATCH)).map(put).collect();
+                client.write(&writes).await?;
+            }
+            Ok(())
+        }
+    });
+    all(writers).await.map(drop)
+}
+
+fn measure(quorum: &mut Quorum, keys: usize, rounds: usize) -> Outcome<Row> {
+    quorum.wait_until_quiet()?;
+    let metrics = quorum.metrics(VOTER)?;
+    let indexed = number_after(&metrics, "quorate_keys ")?;
+    if indexed != keys as f64 {
+        return Err(format!("the index has {indexed} keys, but {keys} were written").into());
+    }
+    let loaded_mib = of_process(quorum, "status", "VmRSS:")? / 1024.0;
+    let start_s = median_of(rounds, "start", || restart(quorum, keys - 1))?;
+    quorum.wait_until_quiet()?;
+    let started_mib = of_process(quorum, "status", "VmRSS:")? / 1024.0;
+    let read_before = of_process(quorum, "io", "read_bytes:")?;
+    let get_p50_us = block_on(cold_gets(quorum, keys))?;
+    let read = of_process(quorum, "io", "read_bytes:")? - read_before;
+    Ok(Row {
+        keys,
+        index_bytes_per_key: number_after(&metrics, "quorate_key_index_bytes ")? / indexed,
+        loaded_mib,
+        started_mib,
+        start_s,
+        get_p50_us,
+        disk_kib_per_get: read / 1024.0 / GETS as f64,
+        list_s: median_of(rounds, "list", || block_on(list(quorum)))?,
+    })
+}
+
+/// Calls `once` for each round and returns the median duration in seconds.
+fn median_of(
+    rounds: usize,
+    name: &str,
+    mut once: impl FnMut() -> Outcome<Duration>,
+) -> Outcome<f64> {
+    let mut times = Vec::new();
+    for round in 1..=rounds {
+        let seconds = once()?.as_secs_f64();
+        eprintln!("{name} {round} of {rounds}: {seconds:.2} s");
+        times.push(seconds);
+    }
+    Ok(median(times).ok_or("--rounds: at least 1")?)
+}
+
+fn of_process(quorum: &Quorum, file: &str, name: &str) -> Outcome<f64> {
+    let text = fs::read_to_string(format!("/proc/{}/{file}", quorum.process(VOTER)?))?;
+    Ok(number_after(&text, name)?)
+}
+
+/// Removes the segments from the page cache.
+fn evict_log(quorum: &Quorum) -> io::Result<()> {
+    let (directory, firsts) = (quorum.log_dir(VOTER), quorum.segments(VOTER)?);
+    let paths = firsts
+        .iter()
+        .map(|first| directory.join(format!("{first:020}.log")));
+    evict_from_cache(&paths.collect::<Vec<_>>())
+}
+
+/// Kills and restarts the voter, and returns the time from the restart until a conditional put
+/// commits.
+fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
+    let found = block_on(async { Ok(connect(quorum).await?.get(key(number)).await?) })?;
+    let offset = found.entry.ok_or("the last key is absent")?.offset;
+    let write = put(number).only_if(Condition::Offset(offset));
+    quorum.kill(VOTER)?;
+    evict_log(quorum)?;
+    let start = Instant::now();
+    quorum.run(VOTER)?;
+    // Poll the port directly, because the client's backoff would inflate the result.
+    while TcpStream::connect(&quorum.servers()[0]).is_err() && start.elapsed() < START_TIMEOUT {
+        thread::sleep(Duration::from_millis(2));
+    }
+    block_on(async {
+        connect(quorum).await?.write(&[write]).await?;
+        Ok(start.elapsed())
+    })
+}
+
+/// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
+async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
+    let (client, mut latencies) = (connect(quorum).await?, Latencies::new());
+    // A large prime scatters the keys over the batches, and within them.
+    for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
+        evict_log(quorum)?;
+        let start = Instant::now();
+        let found = client.get(key(number)).await?;
+        latencies.record(start.elapsed());
+        if found
+            .entry
+            .is_none_or(|entry| *entry.value != value(number))
+        {
+            return Err(format!("a get of {} did not return its value", key(number)).into());
+        }
+    }
+    Ok(latencies.quantile_us(0.5))
+}
+
+async fn list(quorum: &Quorum) -> Outcome<Duration> {
+    let client = connect(quorum).await?;
+    evict_log(quorum)?;
+    let start = Instant::now();
+    match client.list(PREFIX).await?.entries.len() {
+        LISTED => Ok(start.elapsed()),
+        count => Err(format!("the list has {count} keys, but {LISTED} were written").into()),
+    }
+}

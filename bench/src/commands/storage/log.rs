@@ -1,0 +1,169 @@
+//! The `log` benchmark, which compares the storage engine with a bare ring that issues the same
+//! writes and flushes.
+//!
+//! The engine and the ring alternate in short runs (*blocks*) on one thread, so that background
+//! noise affects both. Each pair of blocks yields one ratio. The result is the median ratio with
+//! its 95% confidence interval.
+//!
+//! `shape` defines the workloads, `pairs` compares them, and `raw` is the bare ring. `rolls`
+//! measures segment rolls, and `overlap` measures writing during a flush.
+
+mod overlap;
+mod pairs;
+mod raw;
+mod rolls;
+mod shape;
+
+use overlap::Overlap;
+use pairs::Comparison;
+use quorate_ring::pin_to_cpu;
+use quorate_storage::disk_io::FlushMethod;
+use rolls::Rolls;
+use serde::Serialize;
+use shape::Shape;
+use std::error::Error;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Directory for the logs, on the disk to measure
+    #[arg(long, default_value = ".")]
+    dir: PathBuf,
+    /// Pairs of blocks for each row. A useful median needs 30
+    #[arg(long, default_value_t = 30, value_parser = at_least_one)]
+    pairs: usize,
+    /// Groups per block
+    #[arg(long, default_value_t = 200, value_parser = at_least_one)]
+    block: usize,
+    /// Flush method of engine and ring
+    #[arg(long, default_value = "parallel", value_parser = method)]
+    flush_method: FlushMethod,
+    /// CPU for engine and ring
+    #[arg(long)]
+    cpu: Option<usize>,
+    /// Measure only rows whose name contains this text, such as "1 x 256"
+    #[arg(long, default_value = "", value_name = "TEXT")]
+    row: String,
+    /// Number of segment ends to measure, with segments of 8 MiB. 0: none
+    #[arg(long, default_value_t = 60, value_parser = rolls)]
+    rolls: u64,
+    /// Pairs of blocks for each size of group, with and without a write during the previous flush.
+    /// 0: none
+    #[arg(long, default_value_t = 0)]
+    overlap: usize,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+fn method(name: &str) -> Result<FlushMethod, String> {
+    FlushMethod::from_name(name).ok_or_else(|| {
+        let names = FlushMethod::ALL.map(FlushMethod::name).join(", ");
+        format!("one of {names}")
+    })
+}
+
+fn at_least_one(text: &str) -> Result<usize, String> {
+    let number = text.parse().map_err(|error| format!("{error}"))?;
+    (number > 0).then_some(number).ok_or("at least 1".into())
+}
+
+fn rolls(text: &str) -> Result<u64, String> {
+    let number: u64 = text.parse().map_err(|error| format!("{error}"))?;
+    let is_even = number.is_multiple_of(2);
+    is_even
+        .then_some(number)
+        .ok_or("an even number: segments are compared in pairs".into())
+}
+
+/// All results of the `log` benchmark.
+#[derive(Serialize)]
+struct Report {
+    flush_method: &'static str,
+    /// The engine's latency divided by the bare ring's, for single 256-byte records.
+    latency_ratio_to_raw: Option<f64>,
+    /// The engine's bandwidth divided by the bare ring's, for back-to-back 1 MiB write groups.
+    bandwidth_ratio_to_raw: Option<f64>,
+    rows: Vec<Comparison>,
+    rolls: Option<Rolls>,
+    /// The results of overlapping writes with flushes. Empty unless `--overlap` is given.
+    overlap: Vec<Overlap>,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    if let Some(cpu) = arguments.cpu {
+        pin_to_cpu(cpu)?;
+    }
+    let scratch = Scratch::below(&arguments.dir)?;
+    let mut rows = Vec::new();
+    let shapes = shape::all()
+        .into_iter()
+        .filter(|shape| shape.to_string().contains(&arguments.row));
+    let shapes: Vec<Shape> = shapes.collect();
+    for (number, shape) in (1..).zip(&shapes) {
+        eprintln!("group {number} of {}: {shape}", shapes.len());
+        let row = pairs::compare(shape, arguments, &scratch.0)?;
+        eprintln!("{row}");
+        rows.push(row);
+    }
+    let rolls = match arguments.rolls {
+        0 => None,
+        count => {
+            eprintln!("{count} segment rolls, of a few seconds each");
+            Some(rolls::measure(count, arguments.flush_method, &scratch.0)?)
+        }
+    };
+    let overlap = match arguments.overlap {
+        0 => Vec::new(),
+        blocks => overlap::measure(blocks, arguments.block, &scratch.0)?,
+    };
+    overlap.iter().for_each(|row| eprintln!("{row}"));
+    let ratio_of = |shape: Shape| {
+        let row = rows.iter().find(|row| row.shape == shape.to_string());
+        row.map(|row| row.ratio)
+    };
+    let report = Report {
+        flush_method: arguments.flush_method.name(),
+        latency_ratio_to_raw: ratio_of(shape::ONE_RECORD),
+        bandwidth_ratio_to_raw: ratio_of(shape::FULL_GROUPS),
+        rows,
+        rolls,
+        overlap,
+    };
+    if arguments.json {
+        println!("{}", serde_json::to_string(&report)?);
+    } else {
+        print(&report);
+    }
+    Ok(())
+}
+
+fn print(report: &Report) {
+    if let Some(rolls) = &report.rolls {
+        println!("{rolls}");
+    }
+    if let Some(ratio) = report.latency_ratio_to_raw {
+        println!("latency_ratio_to_raw {ratio:.3} (one append in flight; goal: at most 1.10)");
+    }
+    if let Some(ratio) = report.bandwidth_ratio_to_raw {
+        println!("bandwidth_ratio_to_raw {ratio:.3} (full groups; goal: at least 0.90)");
+    }
+}
+
+/// A temporary directory that is deleted on drop.
+struct Scratch(PathBuf);
+
+impl Scratch {
+    fn below(dir: &Path) -> Result<Self, Box<dyn Error>> {
+        let path = dir.join(format!("quorate-bench-log-{}.tmp", std::process::id()));
+        fs::create_dir(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}

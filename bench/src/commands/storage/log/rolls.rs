@@ -1,0 +1,139 @@
+//! Measures the latency of the first append after a segment roll, and the effect of preallocating
+//! the next segment on other appends.
+
+use super::shape;
+use crate::measure::Latencies;
+use crate::measure::latency::median;
+use crate::measure::machine::io_engine;
+use quorate_engine::loops::lone_log::LoneLog;
+use quorate_storage::LogConfig;
+use quorate_storage::disk_io::FlushMethod;
+use serde::Serialize;
+use std::error::Error;
+use std::fmt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// The segment size, kept small to cause many rolls. The preallocation cost per byte does not
+/// depend on it.
+const SEGMENT_BYTES: u64 = 8 << 20;
+
+/// The append latencies measured around segment rolls.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Rolls {
+    rolls: u64,
+    /// The number of baseline appends, made while no preallocation was running.
+    quiet: u64,
+    quiet_p50_us: f64,
+    quiet_p99_us: f64,
+    quiet_p999_us: f64,
+    /// The number of appends made while the next segment was being preallocated.
+    preparing: u64,
+    preparing_p50_us: f64,
+    preparing_p99_us: f64,
+    preparing_p999_us: f64,
+    /// The p99.9 latency during preallocation divided by the baseline p99.9, as the median over
+    /// pairs of segments.
+    preparing_p999_ratio: f64,
+    /// The median latency of the first append to a new segment.
+    first_p50_us: f64,
+    first_max_us: f64,
+    /// The amount by which `first_p50_us` exceeds the baseline p99 latency.
+    first_over_quiet_p99_us: f64,
+}
+
+/// Appends one record at a time until `count` segments have rolled. Every second segment is a
+/// baseline, with its successor preallocated in advance.
+pub(crate) fn measure(
+    count: u64,
+    method: FlushMethod,
+    dir: &Path,
+) -> Result<Rolls, Box<dyn Error>> {
+    let log_dir = dir.join("rolls");
+    let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
+    config.segment_bytes = SEGMENT_BYTES;
+    let mut log = LoneLog::open(config, io_engine(), method)?;
+    log.prepare()?;
+    let shape = shape::Shape {
+        record_bytes: 1024,
+        ..shape::ONE_RECORD
+    };
+    let batch = shape.batch();
+    let (mut quiet, mut preparing) = (Latencies::new(), Latencies::new());
+    let mut first = Vec::new();
+    let (mut segments, mut ratios) = ([Latencies::new(), Latencies::new()], Vec::new());
+    while (first.len() as u64) < count {
+        let rolls = log.rolls();
+        let is_quiet = rolls.is_multiple_of(2);
+        if is_quiet {
+            log.prepare()?;
+        }
+        let group = shape.group(&batch, log.appended_end());
+        let begin = Instant::now();
+        group
+            .into_iter()
+            .for_each(|bytes| log.append_stamped(bytes));
+        log.flush()?;
+        let took = begin.elapsed();
+        let [quiet_one, preparing_one] = &mut segments;
+        if log.rolls() > rolls {
+            first.push(took);
+            if !is_quiet {
+                ratios.push(preparing_one.quantile_us(0.999) / quiet_one.quantile_us(0.999));
+                quiet.add(&std::mem::replace(quiet_one, Latencies::new()));
+                preparing.add(&std::mem::replace(preparing_one, Latencies::new()));
+            }
+        } else if is_quiet {
+            quiet_one.record(took);
+        } else if !log.has_spare() {
+            preparing_one.record(took);
+        }
+    }
+    log.close()?;
+    std::fs::remove_dir_all(&log_dir)?;
+    first.sort_unstable();
+    let us = |time: Duration| (time.as_nanos() as f64 / 100.0).round() / 10.0;
+    let first_p50_us = us(first[first.len() / 2]);
+    let quiet_p99_us = quiet.quantile_us(0.99);
+    Ok(Rolls {
+        rolls: count,
+        quiet: quiet.count(),
+        quiet_p50_us: quiet.quantile_us(0.5),
+        quiet_p99_us,
+        quiet_p999_us: quiet.quantile_us(0.999),
+        preparing: preparing.count(),
+        preparing_p50_us: preparing.quantile_us(0.5),
+        preparing_p99_us: preparing.quantile_us(0.99),
+        preparing_p999_us: preparing.quantile_us(0.999),
+        preparing_p999_ratio: median(ratios).unwrap_or(f64::NAN),
+        first_p50_us,
+        first_max_us: us(first[first.len() - 1]),
+        first_over_quiet_p99_us: first_p50_us - quiet_p99_us,
+    })
+}
+
+impl fmt::Display for Rolls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(
+            f,
+            "quiet:      p50 {:7.1}  p99 {:8.1}  p99.9 {:8.1} us ({} appends)",
+            self.quiet_p50_us, self.quiet_p99_us, self.quiet_p999_us, self.quiet
+        )?;
+        writeln!(
+            f,
+            "preparing:  p50 {:7.1}  p99 {:8.1}  p99.9 {:8.1} us ({} appends); {:.2} times the \
+             quiet p99.9 in the median",
+            self.preparing_p50_us,
+            self.preparing_p99_us,
+            self.preparing_p999_us,
+            self.preparing,
+            self.preparing_p999_ratio
+        )?;
+        write!(
+            f,
+            "after a roll: p50 {:.1}, max {:.1} us ({} rolls); {:.1} us over the quiet p99 \
+             (goal: at most 300)",
+            self.first_p50_us, self.first_max_us, self.rolls, self.first_over_quiet_p99_us
+        )
+    }
+}

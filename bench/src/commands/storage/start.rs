@@ -1,0 +1,91 @@
+//! The `start` benchmark, which measures how soon a killed node accepts appends again, by log size.
+
+use crate::clients::{TOPIC, reader};
+use crate::measure::latency::median;
+use crate::measure::output;
+use crate::systems::quorate::QuorumArguments;
+use quorate_testbed::Voters;
+use serde::Serialize;
+use std::error::Error;
+use std::fs;
+use std::time::{Duration, Instant};
+
+/// The number of 1 KB records per batch when filling the log.
+const BATCH: usize = 512;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Sizes of the log, ascending, in MB
+    #[arg(long, value_delimiter = ',', default_value = "1000,20000")]
+    mb: Vec<u64>,
+    /// Number of starts for each size
+    #[arg(long, default_value_t = 3)]
+    rounds: usize,
+    #[command(flatten)]
+    home: QuorumArguments,
+    /// Print one JSON array
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Serialize)]
+struct Row {
+    log_mb: u64,
+    /// The median time from the restart to the first acknowledged append.
+    seconds: f64,
+    longest_s: f64,
+    /// Whether the file system's caches were dropped before each start.
+    is_cold: bool,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+    let setup = arguments.home.setup();
+    let mut voter = Voters::of(1);
+    if let Some(program) = setup.program {
+        voter = voter.program(program);
+    }
+    let directory = tempfile_in(setup.parent)?;
+    let mut voter = voter.directory(&directory).start()?;
+    let servers = [voter.address(1)];
+    let (mut rows, mut filled) = (Vec::new(), 0);
+    for &mb in &arguments.mb {
+        eprintln!("filling the log to {mb} MB");
+        reader::fill(&servers, TOPIC, (mb - filled) * 1_000_000, BATCH)?;
+        filled = mb;
+        let (mut times, mut is_cold) = (Vec::new(), true);
+        for _ in 0..arguments.rounds {
+            // Give the node time to verify the latest appends.
+            std::thread::sleep(Duration::from_secs(2));
+            voter.kill(1)?;
+            is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
+            let started = Instant::now();
+            voter.start(1)?;
+            reader::fill(&servers, TOPIC, 1, 1)?;
+            times.push(started.elapsed().as_secs_f64());
+        }
+        let longest_s = times.iter().copied().fold(0.0, f64::max);
+        let row = Row {
+            log_mb: mb,
+            seconds: median(times).ok_or("--rounds: at least 1")?,
+            longest_s,
+            is_cold,
+        };
+        let Row { seconds, .. } = row;
+        output::print_line(
+            arguments.json,
+            format!("a log of {mb} MB: {seconds:.2} s, at most {longest_s:.2} s"),
+        );
+        rows.push(row);
+    }
+    drop(voter);
+    fs::remove_dir_all(&directory)?;
+    output::finish(arguments.json, &rows)
+}
+
+/// Creates a directory under `parent` that is unique to this process.
+fn tempfile_in(parent: &std::path::Path) -> Result<std::path::PathBuf, Box<dyn Error>> {
+    let name = format!("quorate-bench-start-{}", std::process::id());
+    let directory = std::path::absolute(parent)?.join(name);
+    fs::create_dir_all(&directory)?;
+    Ok(directory)
+}

@@ -1,0 +1,98 @@
+//! Describes the load of one run, independently of the client that sends it.
+
+use super::Latencies;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+/// The default limit on connections. Additional clients share them.
+pub(crate) const CONNECTIONS_MAX: usize = 16;
+
+/// The workload and duration of one benchmark run.
+#[derive(Clone, Debug)]
+pub(crate) struct Plan {
+    /// The key of every appended record, which a compacted log requires. Calls by key use it as the
+    /// prefix of their keys.
+    pub(crate) key: Option<&'static [u8]>,
+    /// The limit at which a run of the `commit` benchmark ends early.
+    pub(crate) budget: Budget,
+    /// The maximum number of commits in flight.
+    pub(crate) clients: usize,
+    /// The maximum number of connections to a Quorate leader.
+    pub(crate) connections: usize,
+    /// The commits to start per second (open loop). With `None`, each client starts its next commit
+    /// when the previous one completes (closed loop).
+    pub(crate) rate: Option<f64>,
+    pub(crate) record_size: usize,
+    pub(crate) warm_up: Duration,
+    pub(crate) duration: Duration,
+    pub(crate) spin: Duration,
+}
+
+impl Plan {
+    /// Returns the time between two commits of an open loop, or zero for a closed loop.
+    pub(crate) fn interval(&self) -> Duration {
+        self.rate
+            .map_or(Duration::ZERO, |rate| Duration::from_secs_f64(1.0 / rate))
+    }
+
+    /// Returns the time that the commits of one run took. An open loop that falls behind takes
+    /// longer than planned, by as much as its latency grows.
+    pub(crate) fn seconds_of(&self, run: &Latencies) -> f64 {
+        let overrun = self.rate.map_or(Duration::ZERO, |_| run.growth());
+        (self.duration + overrun).as_secs_f64()
+    }
+
+    pub(crate) fn is_lone(&self) -> bool {
+        self.clients == 1
+    }
+
+    /// Returns a plan for a single client with 256-byte records and a short warm-up.
+    pub(crate) fn one_client(seconds: f64) -> Self {
+        Self {
+            key: None,
+            budget: Default::default(),
+            clients: 1,
+            connections: CONNECTIONS_MAX,
+            rate: None,
+            record_size: 256,
+            warm_up: Duration::from_millis(300),
+            duration: Duration::from_secs_f64(seconds),
+            spin: Duration::ZERO,
+        }
+    }
+}
+
+/// The number of commits that closed loops may still begin. Clones share that number, and the
+/// default is unlimited.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Budget(Option<Arc<AtomicI64>>);
+
+impl Budget {
+    pub(crate) fn of(commits: i64) -> Self {
+        Self(Some(Arc::new(commits.into())))
+    }
+
+    pub(crate) fn lower_to(&self, commits: i64) {
+        if let Some(left) = &self.0 {
+            left.fetch_min(commits, Ordering::Relaxed);
+        }
+    }
+
+    /// Ends all loads that share this budget, including open loops.
+    pub(crate) fn use_up(&self) {
+        self.lower_to(-1);
+    }
+
+    /// Takes one commit from the budget, and returns false if none was left.
+    pub(crate) fn take(&self) -> bool {
+        let left = self.0.as_ref();
+        left.is_none_or(|left| left.fetch_sub(1, Ordering::Relaxed) > 0)
+    }
+
+    /// Returns whether the budget has ended a load early.
+    pub(crate) fn has_run_out(&self) -> bool {
+        let left = self.0.as_ref();
+        left.is_some_and(|left| left.load(Ordering::Relaxed) < 0)
+    }
+}

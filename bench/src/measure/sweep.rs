@@ -1,0 +1,323 @@
+//! The method that `rivals` and `hosts` share: running systems take turns under each load.
+//!
+//! Every load runs for several rounds, and the order of the systems is reversed in each round. All
+//! runs are kept, so that `summary` can give their median and range. Open loops rise in rate until
+//! each system has fallen behind.
+
+mod cpu;
+pub(crate) mod summary;
+
+use super::latency::{HistogramLog, median};
+use super::{Latencies, Outcome, Plan};
+use clap::value_parser;
+use cpu::CpuMeter;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+/// The most commits in flight in an open loop. Later commits wait, and that wait counts.
+pub(crate) const OPEN_LOOP_CLIENTS: usize = 4096;
+/// The rise in median latency over a system's lowest one at which it counts as saturated.
+const SATURATED_US: f64 = 50_000.0;
+const RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";
+
+#[derive(clap::Args, Clone)]
+pub(crate) struct Method {
+    /// Number of runs of each system under each load
+    #[arg(long, default_value_t = 5, value_parser = value_parser!(u16).range(1..))]
+    pub(crate) rounds: u16,
+    /// Duration of one run, without its warm-up
+    #[arg(long, default_value_t = 2.0, value_parser = parse_seconds)]
+    pub(crate) seconds: f64,
+    /// Offered loads in commits per second. A system that falls behind skips the higher ones.
+    /// Closed loops with up to 1,024 commits in flight run as well
+    #[arg(long, value_delimiter = ',', default_value = RATES)]
+    #[arg(value_parser = value_parser!(u32).range(1..=10_000_000))]
+    pub(crate) rates: Vec<u32>,
+}
+
+pub(crate) fn parse_seconds(text: &str) -> Result<f64, &'static str> {
+    let seconds = text
+        .parse()
+        .ok()
+        .filter(|seconds| (0.01..=86_400.0).contains(seconds));
+    seconds.ok_or("give a number from 0.01 to 86400")
+}
+
+type Client<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
+
+/// A running system with one way to load it.
+pub(crate) struct Subject<'a> {
+    pub(crate) system: &'static str,
+    /// The name of this way, if the system has several. Summaries show the best one for each cell.
+    pub(crate) variant: &'static str,
+    /// Returns whether this way suits a load.
+    pub(crate) suits: fn(&Plan) -> bool,
+    pub(crate) run: Client<'a>,
+    pub(crate) cpu: CpuMeter,
+}
+
+impl<'a> Subject<'a> {
+    pub(crate) fn new(
+        system: &'static str,
+        run: impl Fn(&Plan) -> Outcome<Latencies> + 'a,
+    ) -> Self {
+        Self {
+            system,
+            variant: "",
+            suits: |_| true,
+            run: Box::new(run),
+            cpu: CpuMeter::default(),
+        }
+    }
+
+    /// Returns the name of the system, followed by that of the variant if there is one.
+    pub(crate) fn name(&self) -> String {
+        format!("{} {}", self.system, self.variant)
+            .trim_end()
+            .to_owned()
+    }
+
+    /// Names the process that generates the load, for a client that does not run in this one.
+    pub(crate) fn with_client_process(mut self, process: u32) -> Self {
+        self.cpu.client = Some(process);
+        self
+    }
+
+    pub(crate) fn variant(self, variant: &'static str, suits: fn(&Plan) -> bool) -> Self {
+        Self {
+            variant,
+            suits,
+            ..self
+        }
+    }
+}
+
+/// The result of one run. A percentile is `None` if the run had too few commits for it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Run {
+    pub(crate) system: String,
+    pub(crate) variant: String,
+    pub(crate) in_flight: usize,
+    pub(crate) connections: usize,
+    /// The offered commits per second of an open loop.
+    pub(crate) rate: Option<u32>,
+    pub(crate) round: u16,
+    pub(crate) seconds: f64,
+    /// The commits per second of a closed loop.
+    pub(crate) commits_per_s: Option<f64>,
+    pub(crate) p50_us: Option<f64>,
+    pub(crate) p99_us: Option<f64>,
+    pub(crate) p999_us: Option<f64>,
+    /// The average number of CPUs that all nodes together kept busy.
+    pub(crate) nodes_cpus: Option<f64>,
+    /// The average number of CPUs that the client kept busy.
+    pub(crate) client_cpus: Option<f64>,
+    pub(crate) client_cpu_us_per_record: Option<f64>,
+}
+
+pub(crate) struct Sweep<'a> {
+    pub(crate) method: &'a Method,
+    pub(crate) histograms: HistogramLog,
+    pub(crate) runs: Vec<Run>,
+    /// Whether a system that fails under an offered load counts as saturated, instead of ending the
+    /// sweep. This applies only once the system has passed a lower load.
+    pub(crate) expects_overload: bool,
+}
+
+impl<'a> Sweep<'a> {
+    pub(crate) fn new(method: &'a Method) -> Self {
+        Self {
+            method,
+            histograms: HistogramLog::default(),
+            runs: Vec::new(),
+            expects_overload: false,
+        }
+    }
+
+    /// Measures a closed loop with `clients` commits in flight.
+    pub(crate) fn closed(
+        &mut self,
+        subjects: &[Subject<'_>],
+        clients: usize,
+        connections: usize,
+    ) -> Outcome<()> {
+        let plan = Plan {
+            clients,
+            connections,
+            ..self.plan()
+        };
+        self.measure(&Vec::from_iter(subjects), &plan).map(drop)
+    }
+
+    /// Measures open loops at rising rates.
+    pub(crate) fn open(&mut self, subjects: &[Subject<'_>], connections: usize) -> Outcome<()> {
+        self.open_at(self.method.rates.clone(), subjects, connections)
+    }
+
+    /// Works like [`Self::open`], with `rates` instead of those of the method.
+    pub(crate) fn open_at(
+        &mut self,
+        mut rates: Vec<u32>,
+        subjects: &[Subject<'_>],
+        connections: usize,
+    ) -> Outcome<()> {
+        rates.sort_unstable();
+        rates.dedup();
+        // The subjects that still keep up, each with its lowest median latency.
+        let mut left = Vec::from_iter(subjects.iter().map(|subject| (subject, f64::MAX)));
+        for rate in rates {
+            let plan = Plan {
+                clients: OPEN_LOOP_CLIENTS,
+                connections,
+                rate: Some(rate.into()),
+                ..self.plan()
+            };
+            let subjects = Vec::from_iter(left.iter().map(|(subject, _)| *subject));
+            let mut medians = self.measure(&subjects, &plan)?.into_iter();
+            left.retain_mut(|(_, lowest)| {
+                medians.next().flatten().is_none_or(|p50| {
+                    *lowest = lowest.min(p50);
+                    p50 < *lowest + SATURATED_US
+                })
+            });
+        }
+        Ok(())
+    }
+
+    fn plan(&self) -> Plan {
+        let seconds = self.method.seconds;
+        Plan {
+            warm_up: Duration::from_secs_f64(seconds.min(0.25)),
+            ..Plan::one_client(seconds)
+        }
+    }
+
+    /// Runs all rounds of one load, and returns the median latency of each subject.
+    fn measure(&mut self, subjects: &[&Subject<'_>], plan: &Plan) -> Outcome<Vec<Option<f64>>> {
+        let mut order =
+            Vec::from_iter((0..subjects.len()).filter(|index| (subjects[*index].suits)(plan)));
+        let mut medians = vec![Vec::new(); subjects.len()];
+        for round in 1..=self.method.rounds {
+            for index in order.clone() {
+                let subject = subjects[index];
+                let is_own =
+                    |run: &Run| run.system == subject.system && run.variant == subject.variant;
+                let rate = plan.rate.map(|rate| rate as u32);
+                let has_passed = self
+                    .runs
+                    .iter()
+                    .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
+                match self.run_once(subject, plan, round) {
+                    Ok(run) => {
+                        medians[index].extend(run.p50_us);
+                        self.runs.push(run);
+                    }
+                    Err(error) if self.expects_overload && has_passed => {
+                        eprintln!("{error}. The system counts as saturated");
+                        self.runs.retain(|run| !is_own(run) || run.rate != rate);
+                        order.retain(|other| *other != index);
+                        medians[index] = vec![f64::INFINITY];
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            order.reverse();
+        }
+        Ok(medians.into_iter().map(median).collect())
+    }
+
+    fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: u16) -> Outcome<Run> {
+        let load = match plan.rate {
+            Some(rate) => format!("{rate} per second"),
+            None if plan.connections == 1 => format!("{} in flight", plan.clients),
+            None => format!(
+                "{} in flight on {} connections",
+                plan.clients, plan.connections
+            ),
+        };
+        let label = format!("{load}, round {round}, {}", subject.name());
+        let measured = subject.cpu.during(plan, || (subject.run)(plan));
+        let (latencies, cpus) = measured.map_err(|error| format!("{label}: {error}"))?;
+        let [p50, p99] = [0.5, 0.99].map(|fraction| latencies.quantile_us(fraction));
+        eprintln!(
+            "{label}: {} commits, p50 {p50:.0} us, p99 {p99:.0} us",
+            latencies.count()
+        );
+        self.histograms.add(&label, plan.duration, &latencies)?;
+        if latencies.count() == 0 {
+            eprintln!("no commit began within that run. Raise --seconds");
+        }
+        let seconds = self.method.seconds;
+        let records_per_s = latencies.count() as f64 / plan.seconds_of(&latencies);
+        let rounded = |value: f64| (value * 1e3).round() / 1e3;
+        Ok(Run {
+            system: subject.system.to_owned(),
+            variant: subject.variant.to_owned(),
+            in_flight: plan.clients,
+            connections: plan.connections,
+            rate: plan.rate.map(|rate| rate as u32),
+            round,
+            seconds,
+            commits_per_s: (plan.rate.is_none() && latencies.count() > 0)
+                .then(|| (latencies.count() as f64 / seconds).round()),
+            p50_us: latencies.known_quantile_us(0.5),
+            p99_us: latencies.known_quantile_us(0.99),
+            p999_us: latencies.known_quantile_us(0.999),
+            nodes_cpus: cpus.map(|cpus| rounded(cpus.nodes)),
+            client_cpus: cpus.map(|cpus| rounded(cpus.client)),
+            client_cpu_us_per_record: cpus
+                .filter(|_| latencies.count() > 0)
+                .map(|cpus| rounded(cpus.client * 1e6 / records_per_s)),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a system that takes 1 ms up to `capacity` commits per second, and 1 s above it.
+    fn limited(system: &'static str, capacity: f64) -> Subject<'static> {
+        Subject::new(system, move |plan| {
+            let mut latencies = Latencies::new();
+            let millis = if plan.rate > Some(capacity) { 1000 } else { 1 };
+            (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
+            Ok(latencies)
+        })
+    }
+
+    #[test]
+    fn a_failure_under_overload_ends_only_that_line() {
+        let method = Method {
+            rounds: 1,
+            seconds: 1.0,
+            rates: vec![10, 20, 30],
+        };
+        let failing = Subject::new("a", |plan| match plan.rate == Some(20.0) {
+            true => Err("no leader".into()),
+            false => (limited("a", 99.0).run)(plan),
+        });
+        let mut sweep = Sweep::new(&method);
+        sweep.expects_overload = true;
+        sweep.open(&[failing, limited("b", 99.0)], 1).unwrap();
+        assert_eq!(
+            String::from_iter(sweep.runs.iter().map(|run| &*run.system)),
+            "abbb"
+        );
+    }
+
+    #[test]
+    fn systems_alternate_and_leave_after_their_first_saturated_rate() {
+        let method = Method {
+            rounds: 2,
+            seconds: 1.0,
+            rates: vec![40, 30, 20, 10],
+        };
+        let mut sweep = Sweep::new(&method);
+        sweep
+            .open(&[limited("a", 10.0), limited("b", 20.0)], 1)
+            .unwrap();
+        let order = String::from_iter(sweep.runs.iter().map(|run| &*run.system));
+        assert_eq!(order, ["abba", "abba", "bb"].concat());
+    }
+}

@@ -1,0 +1,167 @@
+//! Stores result tables as CSV files and renders them as Markdown.
+
+use super::Outcome;
+use super::latency::median;
+use super::rounds::Rounds;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value};
+use std::error::Error;
+use std::path::Path;
+
+/// Writes the given `columns` of `rows` to a CSV file.
+pub(crate) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Result<(), Box<dyn Error>> {
+    let mut file = csv::Writer::from_path(path)?;
+    file.write_record(columns)?;
+    for row in rows {
+        file.write_record(columns.iter().map(|column| cell(&row[*column])))?;
+    }
+    Ok(file.flush()?)
+}
+
+/// Writes `rows` to a CSV file, with a column for each field.
+pub(crate) fn write_rows(path: &Path, rows: &[impl Serialize]) -> Outcome<()> {
+    let named = |error| format!("cannot write {}: {error}", path.display());
+    let mut file = csv::Writer::from_path(path).map_err(named)?;
+    rows.iter().try_for_each(|row| file.serialize(row))?;
+    Ok(file.flush()?)
+}
+
+/// Reads the rows of a CSV file. A missing file yields no rows.
+pub(crate) fn read_rows<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let rows = csv::Reader::from_path(path)?.into_deserialize();
+    let rows = rows.collect::<Result<_, _>>();
+    Ok(rows.map_err(|error| format!("{}: {error}. Measure it again", path.display()))?)
+}
+
+/// Formats `row[key]` with `digits` decimals, or as "-" if it is not a number.
+pub(crate) fn number(row: &Value, key: &str, digits: usize) -> String {
+    let value = row[key].as_f64();
+    value.map_or("-".into(), |value| format!("{value:.digits$}"))
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(range) => range.iter().map(cell).collect::<Vec<_>>().join(" to "),
+        number => number.to_string(),
+    }
+}
+
+/// Reads a CSV file into JSON objects. Empty cells become null, and a missing file yields no rows.
+pub(crate) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let mut rows = Vec::new();
+    for row in csv::Reader::from_path(path)?.deserialize() {
+        let mut row: Map<String, Value> = row?;
+        let empty = row.values_mut().filter(|value| **value == "");
+        empty.for_each(|value| *value = Value::Null);
+        rows.push(Value::Object(row));
+    }
+    Ok(rows)
+}
+
+pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
+    values.retain(|value| value.is_finite());
+    let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
+    let highest = values.iter().copied().fold(0.0, f64::max);
+    let Some(median) = median(values) else {
+        return "-".to_owned();
+    };
+    let step = 0.1_f64.powi(digits as i32);
+    if highest > 0.0 && highest < step / 2.0 {
+        return format!("below {step:.digits$}");
+    }
+    format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
+}
+
+/// Renders two tables: the ratios of the first system to each other system, and the absolute
+/// results.
+pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
+    let mut ratios = header(&[&[&*format!("{} relative to", systems[0])], &systems[1..]].concat());
+    let mut figures = header(&[&["figure"], systems].concat());
+    for ours in all.0.iter().filter(|series| series.system == systems[0]) {
+        let (mut relative, mut own) = (vec![ours.figure.clone()], vec![ours.figure.clone()]);
+        for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
+            relative.push(median_and_range(
+                ours.rounds
+                    .iter()
+                    .zip(rounds)
+                    .map(|(ours, other)| ours / other)
+                    .collect(),
+                2,
+            ));
+            own.push(median_and_range(
+                rounds.to_vec(),
+                usize::from(ours.rounds[0] < 30.0),
+            ));
+        }
+        relative.remove(1);
+        ratios += &line(&relative);
+        figures += &line(&own);
+    }
+    format!(
+        "{ratios}\nBelow 1, a ratio of rates is a loss, and each other ratio is a gain. Ratios are \
+         taken within a round.\nEach cell has the median of the rounds, the lowest and the \
+         highest.\n\n{figures}"
+    )
+}
+
+/// Formats a row's p50 and p99 latencies relative to the default settings.
+pub(crate) fn ratios(row: Option<&Value>) -> String {
+    let row = row.unwrap_or(&Value::Null);
+    let (p50, p99) = (number(row, "p50_ratio", 2), number(row, "p99_ratio", 2));
+    format!("{p50}, {p99}")
+}
+
+/// Formats a Markdown table whose first row has the headings.
+pub(crate) fn markdown(rows: &[Vec<String>]) -> String {
+    header(&rows[0]) + &String::from_iter(rows[1..].iter().map(|row| line(row)))
+}
+
+/// Formats the header and separator rows of a Markdown table.
+pub(crate) fn header<T: AsRef<str>>(columns: &[T]) -> String {
+    line(columns) + "|" + &"---|".repeat(columns.len()) + "\n"
+}
+
+/// Formats one row of a Markdown table.
+pub(crate) fn line<T: AsRef<str>>(cells: &[T]) -> String {
+    let cells = cells.iter().map(|cell| format!(" {} |", cell.as_ref()));
+    format!("|{}\n", cells.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_small_ratio_is_not_shown_as_zero() {
+        assert_eq!(median_and_range(vec![0.002, 0.004], 2), "below 0.01");
+        assert_eq!(median_and_range(vec![0.009], 2), "0.01 (0.01 to 0.01)");
+    }
+
+    #[test]
+    fn table_that_is_written_and_read_has_the_same_figures() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("table.csv");
+        let rows = [
+            json!({"name": "kafka (flushed), librdkafka", "load": 1.0, "p50_us": 2955.4}),
+            json!({"name": "echo", "load": 16, "p50_us": null}),
+        ];
+        write(&path, &["name", "load", "p50_us"], &rows).unwrap();
+        assert_eq!(read(&path).unwrap(), rows);
+        assert!(read(&dir.path().join("missing.csv")).unwrap().is_empty());
+    }
+
+    #[test]
+    fn range_takes_one_cell() {
+        assert_eq!(cell(&json!([0.9, 1.25])), "0.9 to 1.25");
+    }
+}

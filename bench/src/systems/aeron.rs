@@ -1,0 +1,68 @@
+//! Starts three nodes of Aeron Cluster and their client. `bench/peers/aeron` has the settings.
+
+use super::java::{self, Generator};
+use super::processes::Processes;
+use super::site::Site;
+use crate::measure::names::AERON;
+use crate::measure::sweep::Subject;
+use crate::measure::{Outcome, Plan};
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+use tempfile::TempDir;
+
+const FLAGS: [&str; 4] = [
+    "-Dagrona.disable.bounds.checks=true",
+    "--add-opens=java.base/jdk.internal.misc=ALL-UNNAMED",
+    "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
+    "--add-opens=java.base/java.util.zip=ALL-UNNAMED",
+];
+/// The time after the last record until the nodes stop spinning. See `Scheduler.java`.
+const SPIN_TIME: Duration = Duration::from_millis(200);
+
+pub(crate) fn start(
+    peers: &Path,
+    dir: &Path,
+    site: &Site,
+) -> Outcome<(Processes, Vec<Subject<'static>>)> {
+    let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
+    let mut nodes = Processes::new(dir)?;
+    let base_port = nodes.cluster.base_port().to_string();
+    for index in 0..3 {
+        let name = format!("aeron-{index}");
+        let mut node = java::command(peers, "aeron", &FLAGS, "AeronNode")?;
+        node.arg(&base_port).arg(shared_memory.path().join(&name));
+        node.arg(index.to_string())
+            .arg(site.dir(index, nodes.directory()).join(&name));
+        nodes.start(node)?;
+    }
+    // Two nodes would commit without the third, and do less work than the other systems.
+    let has_joined = |id| {
+        std::fs::read_to_string(nodes.cluster.messages(id))
+            .is_ok_and(|log| log.contains("has joined"))
+    };
+    if java::wait_for_start(&nodes, || (0..3).all(has_joined).then_some(())).is_none() {
+        return nodes
+            .cluster
+            .fail("Aeron's nodes have not formed a cluster");
+    }
+    let mut client = java::command(peers, "aeron", &FLAGS, "AeronClient")?;
+    client
+        .arg(&base_port)
+        .arg(shared_memory.path().join("client"));
+    let client = Rc::new((Generator::start(client, dir)?, shared_memory));
+    let process = client.0.process();
+    let subjects = [(1, "(one thread)"), (2, "(two threads)")].map(|(threads, variant)| {
+        let client = Rc::clone(&client);
+        let run = move |plan: &Plan| {
+            client
+                .0
+                .run(plan, threads)
+                .inspect(|_| std::thread::sleep(SPIN_TIME))
+        };
+        Subject::new(AERON, run)
+            .variant(variant, |_| true)
+            .with_client_process(process)
+    });
+    Ok((nodes, subjects.into()))
+}

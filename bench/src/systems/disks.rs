@@ -1,0 +1,118 @@
+//! Three volumes, real or modelled, and their traffic.
+
+use quorate_engine::start::flush_probe::device_of;
+use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
+use rustix::fs::syncfs;
+use std::error::Error;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tempfile::TempDir;
+
+const NODES: usize = 3;
+
+/// The capacity of a modelled volume. Only the written part uses memory.
+const MODEL_BYTES: usize = 6 << 30;
+
+/// The model, unless `--volume` names real devices.
+#[derive(clap::Args)]
+pub(crate) struct Choice {
+    /// Three directories, each on a device of its own. Default: modelled volumes, which need root
+    #[arg(long, value_delimiter = ',', value_name = "DIR,DIR,DIR")]
+    #[arg(conflicts_with_all = ["request_us", "flush_us", "requests_per_s", "mb_per_s"])]
+    volume: Vec<PathBuf>,
+    /// Time of a read or a write on a modelled volume
+    #[arg(long, default_value_t = 700, value_name = "MICROSECONDS")]
+    request_us: u64,
+    /// Give it a write cache, whose flush takes this time
+    #[arg(long, value_name = "MICROSECONDS")]
+    flush_us: Option<u64>,
+    /// Its limit of requests
+    #[arg(long, default_value_t = 3000, value_parser = clap::value_parser!(u32).range(1..))]
+    requests_per_s: u32,
+    /// Its limit of bytes
+    #[arg(long, default_value_t = 125, value_parser = clap::value_parser!(u32).range(1..))]
+    mb_per_s: u32,
+}
+
+impl Choice {
+    fn model(&self) -> DiskModel {
+        DiskModel {
+            bytes: MODEL_BYTES,
+            file_system: FileSystem::Ext4,
+            has_write_cache: self.flush_us.is_some(),
+            speed: DiskSpeed {
+                request: Duration::from_micros(self.request_us),
+                flush: Duration::from_micros(self.flush_us.unwrap_or(0)),
+                requests_per_s: self.requests_per_s.into(),
+                bytes_per_s: f64::from(self.mb_per_s) * 1e6,
+            },
+        }
+    }
+}
+
+/// A set of three volumes, with a temporary directory on each.
+pub(crate) struct Volumes {
+    /// The temporary directories. They are declared first so that they are removed before the disks
+    /// are unmounted.
+    dirs: Vec<TempDir>,
+    _modelled: Vec<ModelDisk>,
+}
+
+/// The cumulative I/O counters of a block device, with reads and writes combined.
+#[derive(Clone, Copy)]
+pub(crate) struct Traffic {
+    pub requests: f64,
+    pub bytes: f64,
+}
+
+impl Volumes {
+    /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
+    pub(crate) fn new(choice: &Choice, parent: &Path) -> Result<Self, Box<dyn Error>> {
+        let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
+        if roots.is_empty() {
+            ModelDisk::check_machine().map_err(|lack| {
+                format!("a modelled volume {lack}. Or name real ones with --volume")
+            })?;
+            for _ in 0..NODES {
+                modelled.push(ModelDisk::new(parent, choice.model())?);
+            }
+            roots = modelled.iter().map(ModelDisk::path).collect();
+        }
+        if roots.len() != NODES {
+            return Err(format!("--volume needs three directories, not {}", roots.len()).into());
+        }
+        let make = |root: &PathBuf| {
+            TempDir::with_prefix_in("quorate-bench-", root)
+                .map_err(|error| format!("--volume {}: {error}", root.display()))
+        };
+        Ok(Self {
+            dirs: roots.iter().map(make).collect::<Result<_, _>>()?,
+            _modelled: modelled,
+        })
+    }
+
+    pub(crate) fn paths(&self) -> Vec<PathBuf> {
+        self.dirs.iter().map(|dir| dir.path().into()).collect()
+    }
+
+    /// Flushes each volume's dirty pages and returns its I/O counters.
+    pub(crate) fn traffic(&self) -> Result<Vec<Traffic>, Box<dyn Error>> {
+        let of_one = |dir: &TempDir| {
+            syncfs(File::open(dir)?)?;
+            let path = format!("/sys/dev/block/{}/stat", device_of(dir.path())?);
+            let stat = fs::read_to_string(path).unwrap_or_default();
+            let stat: Vec<f64> = stat.split_whitespace().flat_map(str::parse).collect();
+            // The kernel's Documentation/block/stat.rst.
+            let [reads, _, read_sectors, _, writes, _, written_sectors, ..] = stat[..] else {
+                let dir = dir.path().display();
+                return Err(format!("{dir} is on no block device. Use ext4 or XFS").into());
+            };
+            Ok(Traffic {
+                requests: reads + writes,
+                bytes: 512.0 * (read_sectors + written_sectors),
+            })
+        };
+        self.dirs.iter().map(of_one).collect()
+    }
+}

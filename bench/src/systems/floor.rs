@@ -1,0 +1,188 @@
+//! The floor: three processes that replicate and flush a record without any consensus protocol.
+//!
+//! A client sends a frame of [`FRAME_BYTES`] with an increasing sequence number. The leader
+//! forwards it to two followers, all three write and flush it, and the leader responds with the
+//! number once a majority has flushed.
+//!
+//! `way` lists the configurations and `client` measures one. `member_ring` and `member_blocking`
+//! implement the members, `quorum` counts their flushes, and `disk` prepares their files. `bound`
+//! checks that the result is plausible. `bandwidth` is a separate floor for large batches.
+
+pub(crate) mod bandwidth;
+pub(crate) mod bound;
+mod client;
+mod disk;
+mod member_blocking;
+mod member_ring;
+pub(crate) mod pipelined;
+mod quorum;
+pub(crate) mod way;
+
+use super::site::Site;
+use crate::measure::{Latencies, Plan};
+use quorate_testbed::Process;
+use std::error::Error;
+use std::io::{self, BufRead, BufReader, ErrorKind};
+use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+pub(crate) use way::Engine;
+use way::Way;
+
+/// The size of a frame that the client sends and the leader forwards.
+const FRAME_BYTES: usize = 256;
+
+/// The size of a response, which holds only the frame's sequence number.
+const RESPONSE_BYTES: usize = 8;
+
+/// The time for which the client runs before latencies are recorded.
+const WARM_UP: Duration = Duration::from_millis(200);
+
+/// The maximum time to wait for a response.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(clap::Args)]
+pub(crate) struct MemberArguments {
+    #[arg(long)]
+    engine: Engine,
+    #[arg(long)]
+    spin: bool,
+    #[arg(long)]
+    cpu: Option<usize>,
+    #[arg(long)]
+    dir: PathBuf,
+    #[arg(long, default_value = "127.0.0.1:0")]
+    listen: SocketAddr,
+    /// Followers to forward to; with none, the member is a follower itself.
+    #[arg(long)]
+    follower: Vec<SocketAddr>,
+}
+
+/// Runs this process as the leader or a follower, until the upstream connection closes.
+pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Error>> {
+    if let Some(cpu) = arguments.cpu {
+        // Unlike `pin_to_cpu`, this also confines the fsync workers, as `quorate dev` does.
+        let mut only = rustix::thread::CpuSet::new();
+        only.set(cpu);
+        rustix::thread::sched_setaffinity(None, &only)?;
+    }
+    let sockets = member_blocking::connect(arguments.listen, &arguments.follower)?;
+    let served = match arguments.engine {
+        Engine::Blocking => member_blocking::serve(sockets, &arguments.dir),
+        Engine::Ring => member_ring::serve(sockets, &arguments.dir, arguments.spin),
+    };
+    served.or_else(|error| {
+        if is_hang_up(error.as_ref()) {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    })
+}
+
+/// Returns whether `error` means that the peer disconnected, which is normal at the end of a
+/// measurement.
+fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
+    let kind = error.downcast_ref::<io::Error>().map(io::Error::kind);
+    matches!(
+        kind,
+        Some(ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe)
+    )
+}
+
+/// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
+/// disk, the configuration hardly matters.
+pub(crate) fn measure_at(
+    dir: &Path,
+    site: &Site,
+    seconds: f64,
+) -> Result<Latencies, Box<dyn Error>> {
+    measure(&way::all(1)[0], dir, site, seconds, None)
+}
+
+pub(crate) fn measure(
+    way: &Way,
+    dir: &Path,
+    site: &Site,
+    seconds: f64,
+    rate: Option<u32>,
+) -> Result<Latencies, Box<dyn Error>> {
+    let members = start_members(way, dir, site)?;
+    client::measure(
+        members[0].address,
+        way,
+        Duration::from_secs_f64(seconds),
+        rate,
+    )
+}
+
+/// Runs `plan` against unpinned members.
+pub(crate) fn run_plan(
+    engine: Engine,
+    dir: &Path,
+    site: &Site,
+    plan: &Plan,
+) -> Result<Latencies, Box<dyn Error>> {
+    let members = start_members(
+        &Way {
+            engine,
+            ..way::all(1)[0]
+        },
+        dir,
+        site,
+    )?;
+    pipelined::run(TcpStream::connect(members[0].address)?, plan)
+}
+
+/// Starts the three members, and returns the leader first.
+fn start_members(way: &Way, dir: &Path, site: &Site) -> Result<[Member; 3], Box<dyn Error>> {
+    let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
+    let (first, second) = (follower(1)?, follower(2)?);
+    let addresses = [
+        site.peer_address(first.address.port())?,
+        site.peer_address(second.address.port())?,
+    ];
+    let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
+    Ok([leader, first, second])
+}
+
+/// A leader or follower process, which is killed on drop.
+struct Member {
+    _process: Process,
+    address: SocketAddr,
+}
+
+impl Member {
+    fn start(
+        way: &Way,
+        cpu: Option<usize>,
+        dir: &Path,
+        followers: &[SocketAddr],
+    ) -> Result<Member, Box<dyn Error>> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.arg("floor-member").arg("--dir").arg(dir);
+        command.arg("--engine").arg(way.engine.to_string());
+        command.args(way.spin.then_some("--spin"));
+        command.args(cpu.map(|cpu| format!("--cpu={cpu}")));
+        command.args(
+            followers
+                .iter()
+                .map(|address| format!("--follower={address}")),
+        );
+        let mut child = Process::spawn(command.stdin(Stdio::null()).stdout(Stdio::piped()))?;
+        let mut line = String::new();
+        let stdout = child.stdout.take().expect("piped above");
+        BufReader::new(stdout).read_line(&mut line)?;
+        match line.trim().parse() {
+            Ok(address) => Ok(Member {
+                _process: child,
+                address,
+            }),
+            Err(_) => {
+                let status = child.wait()?;
+                Err(format!("a member of the floor did not start ({status})").into())
+            }
+        }
+    }
+}

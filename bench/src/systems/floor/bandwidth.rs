@@ -1,0 +1,123 @@
+//! The hardware baseline for large batches: data flows through sockets into three `O_DIRECT` files,
+//! with one fsync per batch.
+//!
+//! Each socket and each file has its own thread. Nothing is copied or checked in user space, and
+//! the files are overwritten cyclically. A batch counts as committed once it is durable in two
+//! files.
+
+use crate::measure::{Latencies, Plan};
+use crate::systems::bare_ring::zeroed;
+use crate::systems::site::Site;
+use quorate_ring::AlignedBuf;
+use std::collections::VecDeque;
+use std::error::Error;
+use std::io::{self, Read, Write};
+use std::net::{TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{SyncSender, channel, sync_channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+const FILE_BYTES: u64 = 256 << 20;
+
+/// The maximum number of batches queued for one socket or file.
+const QUEUE: usize = 8;
+
+type Batch = Arc<AlignedBuf>;
+
+/// Measures the baseline with a closed-loop load, writing to `dir` or to the volumes of `site`.
+pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    let (done, flushes) = channel();
+    let size = plan.record_size;
+    let disk = |node: usize| -> Result<_, Box<dyn Error>> {
+        let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
+        let (file, done, mut at) = (
+            zeroed(&site.dir(node, dir).join(name), FILE_BYTES)?,
+            done.clone(),
+            0,
+        );
+        Ok(stage(move |batch| {
+            at = if at + 2 * batch.len() as u64 > FILE_BYTES {
+                0
+            } else {
+                at + batch.len() as u64
+            };
+            let flushed = file.write_all_at(batch, at).and_then(|()| file.sync_data());
+            done.send(flushed.map(|()| node)).is_ok()
+        }))
+    };
+    // Acknowledgements bypass the sockets, so their network delay is added to the batches instead.
+    let there_and_back = Site {
+        delay: 2 * site.delay,
+        ..Site::default()
+    };
+    let followers = [
+        socket(size, &there_and_back, vec![disk(1)?])?,
+        socket(size, &there_and_back, vec![disk(2)?])?,
+    ];
+    let leader = socket(
+        size,
+        &Site::default(),
+        followers.into_iter().chain([disk(0)?]).collect(),
+    )?;
+    let mut batch = AlignedBuf::contiguous(size);
+    batch
+        .iter_mut()
+        .enumerate()
+        .for_each(|(at, byte)| *byte = at as u8);
+    let (batch, start) = (Arc::new(batch), Instant::now() + plan.warm_up);
+    let (mut begun, mut flushed, mut committed) = (VecDeque::new(), [0_u64; 3], 0);
+    let mut latencies = Latencies::new();
+    loop {
+        while begun.len() < plan.clients && Instant::now() < start + plan.duration {
+            begun.push_back(Instant::now());
+            leader.send(Arc::clone(&batch))?;
+        }
+        let Some(at) = begun.pop_front() else {
+            return Ok(latencies);
+        };
+        committed += 1;
+        while flushed.iter().filter(|count| **count >= committed).count() < 2 {
+            flushed[flushes.recv_timeout(Duration::from_secs(30))??] += 1;
+        }
+        if at >= start {
+            latencies.record(at.elapsed());
+        }
+    }
+}
+
+/// Spawns a thread that calls `work` for each batch, until `work` returns false or the returned
+/// sender is dropped.
+fn stage(mut work: impl FnMut(&AlignedBuf) -> bool + Send + 'static) -> SyncSender<Batch> {
+    let (sender, batches) = sync_channel::<Batch>(QUEUE);
+    thread::spawn(move || batches.iter().all(|batch| work(&batch)));
+    sender
+}
+
+/// Opens a loopback connection whose receiving end forwards each batch to every stage in `next`.
+fn socket(size: usize, site: &Site, next: Vec<SyncSender<Batch>>) -> io::Result<SyncSender<Batch>> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let mut near = TcpStream::connect(site.peer_address(listener.local_addr()?.port())?)?;
+    near.set_nodelay(true)?;
+    let (mut far, _) = listener.accept()?;
+    thread::spawn(move || -> Option<()> {
+        let mut pool: Vec<Batch> = Vec::new();
+        loop {
+            let free = pool.iter().rposition(|batch| Arc::strong_count(batch) == 1);
+            let mut batch = free.map_or_else(
+                || Arc::new(AlignedBuf::contiguous(size.max(1 << 20))),
+                |at| pool.remove(at),
+            );
+            let buffer = Arc::get_mut(&mut batch)?;
+            buffer.set_len(size);
+            far.read_exact(&mut buffer[..size]).ok()?;
+            next.iter()
+                .try_for_each(|one| one.send(Arc::clone(&batch)))
+                .ok()?;
+            pool.push(batch);
+        }
+    });
+    Ok(stage(move |batch| near.write_all(&batch[..size]).is_ok()))
+}

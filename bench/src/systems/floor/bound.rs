@@ -1,0 +1,91 @@
+//! A sanity check for the `floor` benchmark. The floor should not exceed one flush by three
+//! concurrent writers plus two loopback round trips, with a 15% margin. A slower result is not a
+//! valid baseline. `hosts` uses the same two measurements to compare its hosts.
+
+use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
+use crate::measure::Latencies;
+use std::error::Error;
+use std::io::{self, Read, Write};
+use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// The duration of the flush measurement and of the round-trip measurement.
+const MEASURED: Duration = Duration::from_millis(700);
+
+const WRITERS: usize = 3;
+
+const MARGIN: f64 = 1.15;
+
+/// Measures the highest plausible baseline latency for this machine, in microseconds.
+pub(crate) fn measure_us(dir: &Path) -> Result<f64, Box<dyn Error>> {
+    let flush = flushes(dir, WRITERS)?.quantile_us(0.5);
+    let echo = start_echo(([127, 0, 0, 1], 0).into())?;
+    let round_trip = round_trips(TcpStream::connect(echo)?)?.quantile_us(0.5);
+    Ok(MARGIN * (flush + 2.0 * round_trip))
+}
+
+/// Measures the latency of writing and flushing one block, with a file for each of the writers.
+pub(crate) fn flushes(dir: &Path, writers: usize) -> Result<Latencies, Box<dyn Error>> {
+    let files = (0..writers).map(|_| disk::prepare(dir));
+    let files = files.collect::<Result<Vec<_>, _>>()?;
+    let write = |file: &std::fs::File| {
+        repeat(|number| {
+            file.write_all_at(&disk::block(number), disk::position(number))?;
+            file.sync_data()
+        })
+    };
+    let mut all = Latencies::new();
+    thread::scope(|scope| {
+        let writers: Vec<_> = (files.iter())
+            .map(|file| scope.spawn(move || write(file)))
+            .collect();
+        for writer in writers {
+            all.add(&writer.join().map_err(|_| "a writer panicked")??);
+        }
+        Ok(all)
+    })
+}
+
+/// Starts a thread that responds to the frames of one connection, and returns its address.
+pub(crate) fn start_echo(address: SocketAddr) -> io::Result<SocketAddr> {
+    let listener = TcpListener::bind(address)?;
+    let bound = listener.local_addr()?;
+    thread::spawn(move || -> io::Result<()> {
+        let mut server = listener.accept()?.0;
+        drop(listener);
+        server.set_nodelay(true)?;
+        let mut frame = [0; FRAME_BYTES];
+        loop {
+            server.read_exact(&mut frame)?;
+            server.write_all(&frame[..RESPONSE_BYTES])?;
+        }
+    });
+    Ok(bound)
+}
+
+/// Measures the round-trip time of a frame, on a connection to a thread of [`start_echo`].
+pub(crate) fn round_trips(mut client: TcpStream) -> io::Result<Latencies> {
+    client.set_nodelay(true)?;
+    client.set_read_timeout(Some(super::TIMEOUT))?;
+    repeat(|_| {
+        client.write_all(&[0; FRAME_BYTES])?;
+        client.read_exact(&mut [0; RESPONSE_BYTES])
+    })
+}
+
+fn repeat(mut step: impl FnMut(u64) -> io::Result<()>) -> io::Result<Latencies> {
+    let mut latencies = Latencies::new();
+    let end = Instant::now() + MEASURED;
+    for number in 0.. {
+        let start = Instant::now();
+        if start >= end {
+            break;
+        }
+        step(number)?;
+        latencies.record(start.elapsed());
+    }
+    Ok(latencies)
+}

@@ -1,0 +1,115 @@
+//! The client of the `floor` benchmark, which sends one frame at a time and times each response.
+
+use super::way::Way;
+use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, pipelined};
+use crate::measure::sweep::OPEN_LOOP_CLIENTS;
+use crate::measure::{Latencies, Plan};
+use std::error::Error;
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::thread;
+use std::time::{Duration, Instant};
+
+/// Commits against the leader at `address` for `duration`, in an open loop if `rate` is given.
+pub(crate) fn measure(
+    address: SocketAddr,
+    way: &Way,
+    duration: Duration,
+    rate: Option<u32>,
+) -> Result<Latencies, Box<dyn Error>> {
+    let way = *way;
+    // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
+    let client = thread::spawn(move || commit_for(address, &way, duration, rate));
+    let latencies = client.join().map_err(|_| "the floor's client panicked")??;
+    Ok(latencies)
+}
+
+fn commit_for(
+    address: SocketAddr,
+    way: &Way,
+    duration: Duration,
+    rate: Option<u32>,
+) -> io::Result<Latencies> {
+    if let Some(cpu) = way.placement.client {
+        quorate_ring::pin_to_cpu(cpu)?;
+    }
+    let mut stream = TcpStream::connect(address)?;
+    stream.set_nodelay(true)?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    if let Some(rate) = rate {
+        let plan = Plan {
+            clients: OPEN_LOOP_CLIENTS,
+            rate: Some(rate.into()),
+            warm_up: WARM_UP,
+            ..Plan::one_client(duration.as_secs_f64())
+        };
+        return pipelined::run(stream, &plan).map_err(|error| io::Error::other(error.to_string()));
+    }
+    stream.set_nonblocking(way.spin)?;
+    let mut latencies = Latencies::new();
+    let mut now = Instant::now();
+    let window = now + WARM_UP..now + WARM_UP + duration;
+    for number in 1.. {
+        let start = now;
+        if start >= window.end {
+            break;
+        }
+        commit(&mut stream, number, start + TIMEOUT)?;
+        now = Instant::now();
+        if start >= window.start {
+            latencies.record(now - start);
+        }
+    }
+    Ok(latencies)
+}
+
+fn commit(stream: &mut TcpStream, number: u64, deadline: Instant) -> io::Result<()> {
+    let mut frame = [0; FRAME_BYTES];
+    frame[..8].copy_from_slice(&number.to_le_bytes());
+    stream.write_all(&frame)?;
+    let mut response = [0; RESPONSE_BYTES];
+    read_exact_spinning(stream, &mut response, deadline)?;
+    let answered = u64::from_le_bytes(response);
+    if answered != number {
+        return Err(io::Error::other(format!(
+            "response to {answered} instead of {number}"
+        )));
+    }
+    Ok(())
+}
+
+/// Fills `rest` like `read_exact`, but busy-waits until `deadline` if the stream has no data.
+fn read_exact_spinning(
+    stream: &mut TcpStream,
+    mut rest: &mut [u8],
+    deadline: Instant,
+) -> io::Result<()> {
+    while !rest.is_empty() {
+        match stream.read(rest) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Ok(count) => rest = &mut rest[count..],
+            Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+            Err(_) if Instant::now() < deadline => std::hint::spin_loop(),
+            Err(_) => {
+                let text = format!("the floor's leader did not respond within {TIMEOUT:?}");
+                return Err(io::Error::new(ErrorKind::TimedOut, text));
+            }
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::net::TcpListener;
+
+    #[test]
+    fn a_commit_to_a_silent_leader_times_out() {
+        let leader = TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut stream = TcpStream::connect(leader.local_addr().unwrap()).unwrap();
+        stream.set_nonblocking(true).unwrap();
+        let error = commit(&mut stream, 1, Instant::now()).unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::TimedOut);
+    }
+}

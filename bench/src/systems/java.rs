@@ -1,0 +1,81 @@
+//! Starts the JVMs of Aeron and ZooKeeper, and talks to `bench/peers/Generator.java`.
+
+use super::processes::{Processes, peer_file, poll_with_pause};
+use crate::measure::meter::all_run;
+use crate::measure::{Latencies, Outcome, Plan};
+use std::cell::RefCell;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+/// A fixed heap that is touched in advance causes no page faults, and the parallel collector has
+/// no threads that compete with the application.
+const FLAGS: [&str; 8] = [
+    "-Xms1g",
+    "-Xmx1g",
+    "-XX:NewRatio=1",
+    "-XX:+AlwaysPreTouch",
+    "-XX:+UseTransparentHugePages",
+    "-XX:+UseParallelGC",
+    "-XX:-UsePerfData",
+    "-Djava.net.preferIPv4Stack=true",
+];
+const START_LIMIT: Duration = Duration::from_secs(180);
+pub(crate) const START_POLL: Duration = Duration::from_millis(200);
+
+/// Returns a command that runs `class` with the jars and drivers of `system`.
+pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -> Outcome<Command> {
+    let dir = peer_file(peers, system)?;
+    let mut command = Command::new("java");
+    command.args(FLAGS).args(flags);
+    command
+        .arg("-cp")
+        .arg(std::env::join_paths([dir.join("*"), dir])?)
+        .arg(class);
+    Ok(command)
+}
+
+/// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
+pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
+    poll_with_pause(START_LIMIT, START_POLL, || match all_run(&nodes.ids()) {
+        true => poll().map(Some),
+        false => Some(None),
+    })?
+}
+
+/// A load generator in a JVM of its own.
+pub(crate) struct Generator(RefCell<Processes>);
+
+impl Generator {
+    pub(crate) fn start(command: Command, dir: &Path) -> Outcome<Self> {
+        let mut process = Processes::new(dir)?;
+        process.start_piped(command)?;
+        Ok(Self(RefCell::new(process)))
+    }
+
+    pub(crate) fn process(&self) -> u32 {
+        self.0.borrow().ids()[0]
+    }
+
+    pub(crate) fn run(&self, plan: &Plan, threads: usize) -> Outcome<Latencies> {
+        let counts = [
+            plan.clients,
+            plan.connections.min(plan.clients),
+            plan.record_size,
+            threads,
+        ];
+        let times = [plan.interval(), plan.warm_up, plan.duration];
+        let request = [
+            counts.map(|count| count.to_string()).join(" "),
+            times.map(|time| time.as_nanos().to_string()).join(" "),
+        ];
+        let response = self.0.borrow_mut().ask(0, &request.join(" "))?;
+        let numbers: Result<Vec<u64>, _> = response.split_whitespace().map(str::parse).collect();
+        let numbers = numbers.map_err(|_| format!("the load generator printed: {response}"))?;
+        let mut latencies = Latencies::new();
+        for [nanos, count] in numbers.as_chunks().0 {
+            latencies.record_many(*nanos, *count);
+        }
+        Ok(latencies)
+    }
+}

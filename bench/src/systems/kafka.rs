@@ -1,0 +1,84 @@
+//! Starts three Kafka nodes, each of which is both a broker and a controller.
+
+use super::processes::{Processes, peer_file};
+use super::site::Site;
+use std::error::Error;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// The client port of the first broker. Its controller port is higher by [`CONTROLLER_DISTANCE`].
+const BASE_PORT: u16 = 32_191;
+const CONTROLLER_DISTANCE: u16 = 10;
+/// The offset from a broker's client port to its replication port.
+const REPLICA_DISTANCE: u16 = 20;
+
+const NODES: u16 = 3;
+
+/// The JVM heap limit. It is small because three JVMs share the machine with the other systems.
+const HEAP: &str = "-Xmx700m";
+
+const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
+
+/// Returns a `java` command that runs `class` from Kafka's jars.
+pub(crate) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box<dyn Error>> {
+    let jars = peer_file(peers, "kafka")?;
+    let mut command = Command::new("java");
+    let logging = jars.join("log4j2.yaml");
+    // The default collector has threads that compete with the broker for few CPUs.
+    command.args(["-XX:+UseParallelGC", &heap.replace("-Xmx", "-Xms")]);
+    command.arg(heap).arg("-cp").arg(jars.join("*"));
+    command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
+    command.arg(class);
+    Ok(command)
+}
+
+/// Starts the Kafka nodes, and returns their processes and client addresses (`HOST:PORT`). Startup
+/// takes about 30 seconds.
+pub(crate) fn start(
+    peers: &Path,
+    parent: &Path,
+    site: &Site,
+) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
+    let mut processes = Processes::new(parent)?;
+    let ports = BASE_PORT..BASE_PORT + NODES;
+    let voters = (1..).zip(ports.clone()).map(|(id, port)| {
+        let port = port + CONTROLLER_DISTANCE;
+        format!("{id}@127.0.0.1:{port}")
+    });
+    let voters = voters.collect::<Vec<_>>().join(",");
+    for (id, port) in (1..).zip(ports.clone()) {
+        let data = site
+            .dir(id - 1, processes.directory())
+            .join(format!("node-{id}"));
+        fs::create_dir(&data)?;
+        let config = data.with_extension("properties");
+        let replica = port + REPLICA_DISTANCE;
+        let distant = site.peer_address(replica)?;
+        let text = format!(
+            "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
+             listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{},\
+             REPLICA://127.0.0.1:{replica}\n\
+             advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICA://{distant}\n\
+             controller.listener.names=CONTROLLER\ninter.broker.listener.name=REPLICA\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
+             REPLICA:PLAINTEXT\n\
+             log.dirs={}\nmin.insync.replicas=2\noffsets.topic.replication.factor=1\n",
+            port + CONTROLLER_DISTANCE,
+            data.display(),
+        );
+        fs::write(&config, text)?;
+        let mut format = java(peers, HEAP, "kafka.tools.StorageTool")?;
+        format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);
+        let output = format.output().map_err(|error| format!("java: {error}"))?;
+        if !output.status.success() {
+            let said = String::from_utf8_lossy(&output.stderr);
+            return Err(format!("Kafka's storage tool failed: {}", said.trim()).into());
+        }
+        let mut node = java(peers, HEAP, "kafka.Kafka")?;
+        node.arg(&config);
+        processes.start(node)?;
+    }
+    let servers = ports.map(|port| format!("127.0.0.1:{port}"));
+    Ok((processes, servers.collect()))
+}

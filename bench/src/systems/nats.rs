@@ -1,0 +1,48 @@
+//! Starts three servers of NATS JetStream, which replicate one stream and fsync every write.
+
+use super::processes::{Processes, peer_file};
+use super::site::Site;
+use crate::clients::nats::{PORTS, Stream, leader_port};
+use crate::measure::Outcome;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+const PEER_PORT_DISTANCE: u16 = 10;
+
+pub(crate) fn start(
+    peers: &Path,
+    parent: &Path,
+    site: &Site,
+    stream: &Stream,
+) -> Outcome<Processes> {
+    let program = peer_file(peers, "nats-server")?;
+    let mut processes = Processes::new(parent)?;
+    let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
+    let distant = PORTS
+        .iter()
+        .map(|port| site.peer_address(port + PEER_PORT_DISTANCE));
+    let distant = distant.collect::<Result<Vec<_>, _>>()?;
+    let routes = Vec::from_iter(distant.iter().map(|peer| format!("nats://{peer}")));
+    for (index, port) in PORTS.into_iter().enumerate() {
+        let store = site
+            .dir(index, processes.directory())
+            .join(port.to_string());
+        let config = store.with_extension("conf");
+        fs::write(
+            &config,
+            format!(
+                "server_name: \"{port}\"\nlisten: 127.0.0.1:{port}\n\
+             jetstream {{ store_dir: {store:?}, sync_interval: always }}\n\
+             cluster {{ name: bench, listen: {:?}, advertise: \"{}\", routes: {routes:?} }}\n",
+                peer(port),
+                distant[index]
+            ),
+        )?;
+        let mut command = Command::new(&program);
+        command.arg("-c").arg(config);
+        processes.start(command)?;
+    }
+    leader_port(stream)?;
+    Ok(processes)
+}
