@@ -24,8 +24,8 @@ pub(crate) mod reader;
 pub(crate) mod session;
 pub(crate) mod writers;
 
+use crate::measure::Outcome;
 pub(crate) use quorate_testbed::TOPIC;
-use std::error::Error;
 
 /// A function that commits one record and blocks until it is acknowledged.
-pub(crate) type CommitOne = Box<dyn FnMut() -> Result<(), Box<dyn Error>>>;
+pub(crate) type CommitOne = Box<dyn FnMut() -> Outcome<()>>;

@@ -31,8 +31,7 @@ use commands::help;
 use commands::local_quorum::{disturbed, failover, reading, scale, secured, settings, timeline};
 use commands::own_hosts::{commit, flame, floor, hosts, soak};
 use commands::storage::{key_index, log, open, snapshot, start};
-use measure::{machine, output};
-use std::error::Error;
+use measure::{Outcome, machine, output};
 use std::process::ExitCode;
 
 #[derive(Parser)]
@@ -174,7 +173,7 @@ enum Command {
     EchoServer,
 }
 
-fn run(command: Command) -> Result<(), Box<dyn Error>> {
+fn run(command: Command) -> Outcome<()> {
     if !matches!(
         command,
         Command::EchoServer

@@ -16,11 +16,11 @@ mod security;
 mod snapshots;
 mod storage;
 
+use crate::measure::Outcome;
 use crate::measure::table::number;
 use crate::systems::quorate::{FLUSH_METHOD, flush_method};
 use origin::Origin;
 use serde_json::Value;
-use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -105,7 +105,7 @@ fn today() -> String {
 }
 
 /// Writes a report, and prints the path of its page.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.quorate.is_some() && arguments.topic != "keys" {
         return Err("only the report `keys` takes --quorate. Leave it out".into());
     }
@@ -130,7 +130,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     }
 }
 
-fn write(report: Report<'_>) -> Result<(), Box<dyn Error>> {
+fn write(report: Report<'_>) -> Outcome<()> {
     fs::create_dir_all(report.out())?;
     let path = report.out().join(format!("{}.md", report.page()));
     let has_parts = matches!(report.page(), "performance" | "kubernetes");
@@ -209,14 +209,14 @@ impl Report<'_> {
     }
 
     /// Works like [`Self::measure`], and keeps the output as the page's raw data.
-    fn measure_and_keep(&self, arguments: &[&str]) -> Result<Value, Box<dyn Error>> {
+    fn measure_and_keep(&self, arguments: &[&str]) -> Outcome<Value> {
         let figures = self.measure(arguments)?;
         fs::write(self.file_path("rounds", "json"), format!("{figures:#}\n"))?;
         Ok(figures)
     }
 
     /// Runs this program with `arguments` and `--json`, and returns its output.
-    fn measure(&self, arguments: &[&str]) -> Result<Value, Box<dyn Error>> {
+    fn measure(&self, arguments: &[&str]) -> Outcome<Value> {
         eprintln!("quorate-bench {}", arguments.join(" "));
         let mut command = Command::new(std::env::current_exe()?);
         command.args(arguments).arg("--json").arg("--dir");

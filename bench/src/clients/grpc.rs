@@ -4,7 +4,7 @@
 //! competes with the members for CPU time, so its own cost affects the results.
 
 use crate::measure::tasks::block_on;
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Version};
@@ -70,7 +70,7 @@ struct Run {
 
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
 /// `TIMEOUT`.
-pub(crate) fn wait_for_leader(endpoints: &[String]) -> Result<(), Box<dyn Error>> {
+pub(crate) fn wait_for_leader(endpoints: &[String]) -> Outcome<()> {
     let end = Instant::now() + TIMEOUT;
     loop {
         match block_on(leader(endpoints)) {
@@ -82,7 +82,7 @@ pub(crate) fn wait_for_leader(endpoints: &[String]) -> Result<(), Box<dyn Error>
 }
 
 /// Runs `plan` against the etcd leader and returns the put latencies.
-pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     block_on(async {
         let connections = connect_to_leader(endpoints, plan).await?;
         let begin = Instant::now();
@@ -105,7 +105,7 @@ pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Result<Latencies, Box<dy
 pub(crate) async fn connect_to_leader(
     endpoints: &[String],
     plan: &Plan,
-) -> Result<Vec<SendRequest<Bytes>>, Box<dyn Error>> {
+) -> Outcome<Vec<SendRequest<Bytes>>> {
     let leader = leader(endpoints).await?;
     let mut connections = Vec::new();
     for _ in 0..plan.clients.min(plan.connections) {
@@ -114,7 +114,7 @@ pub(crate) async fn connect_to_leader(
     Ok(connections)
 }
 
-async fn closed_loop(run: &Rc<Run>, clients: usize) -> Result<(), Box<dyn Error>> {
+async fn closed_loop(run: &Rc<Run>, clients: usize) -> Outcome<()> {
     let clients = (0..clients).map(|client| {
         let run = Rc::clone(run);
         spawn_local(async move {
@@ -132,12 +132,7 @@ async fn closed_loop(run: &Rc<Run>, clients: usize) -> Result<(), Box<dyn Error>
     Ok(())
 }
 
-async fn open_loop(
-    run: &Rc<Run>,
-    clients: usize,
-    begin: Instant,
-    rate: f64,
-) -> Result<(), Box<dyn Error>> {
+async fn open_loop(run: &Rc<Run>, clients: usize, begin: Instant, rate: f64) -> Outcome<()> {
     let free = Arc::new(Semaphore::new(clients));
     let timer = Timer::new()?;
     for number in 0.. {
@@ -174,12 +169,7 @@ async fn open_loop(
 impl Run {
     /// Sends one Put and records its latency from `start`, unless `start` is outside the
     /// measurement interval.
-    async fn commit(
-        &self,
-        client: usize,
-        number: usize,
-        start: Instant,
-    ) -> Result<(), Box<dyn Error>> {
+    async fn commit(&self, client: usize, number: usize, start: Instant) -> Outcome<()> {
         let connection = &self.connections[client % self.connections.len()];
         let put = PutRequest {
             key: format!("{client}-{}", number % KEYS).into(),
@@ -198,7 +188,7 @@ impl Run {
 }
 
 /// Returns the endpoint of the current leader.
-pub(crate) async fn leader(endpoints: &[String]) -> Result<&str, Box<dyn Error>> {
+pub(crate) async fn leader(endpoints: &[String]) -> Outcome<&str> {
     for endpoint in endpoints {
         let status: Response = ask(&connect(endpoint).await?, STATUS, &()).await?;
         if status.leader != 0
@@ -212,7 +202,7 @@ pub(crate) async fn leader(endpoints: &[String]) -> Result<&str, Box<dyn Error>>
     Err("etcd has no leader".into())
 }
 
-pub(crate) async fn connect(endpoint: &str) -> Result<SendRequest<Bytes>, Box<dyn Error>> {
+pub(crate) async fn connect(endpoint: &str) -> Outcome<SendRequest<Bytes>> {
     let stream = TcpStream::connect(endpoint).await?;
     stream.set_nodelay(true)?;
     // With the default window, `h2` takes a thousand small responses at once for an attack.
@@ -232,7 +222,7 @@ pub(crate) async fn ask<R: Message + Default>(
     connection: &SendRequest<Bytes>,
     path: &str,
     message: &impl Message,
-) -> Result<R, Box<dyn Error>> {
+) -> Outcome<R> {
     let request = Request::builder()
         .method(Method::POST)
         .version(Version::HTTP_2)
@@ -265,7 +255,7 @@ pub(crate) async fn ask<R: Message + Default>(
 
 /// Returns an error if `headers` contain a nonzero gRPC status. The status is in the trailers, or
 /// in the headers if the response has no body.
-fn check(headers: &HeaderMap) -> Result<(), Box<dyn Error>> {
+fn check(headers: &HeaderMap) -> Outcome<()> {
     match headers.get("grpc-status") {
         Some(status) if status != "0" => {
             let message = headers.get("grpc-message").map(|text| text.as_bytes());
@@ -284,13 +274,13 @@ impl Timer {
         deprecated,
         reason = "its successor is unsafe, for files that are not owned"
     )]
-    fn new() -> Result<Timer, Box<dyn Error>> {
+    fn new() -> Outcome<Timer> {
         let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
         let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
         Ok(Timer(AsyncFd::new(timer)?))
     }
 
-    async fn wait_until(&self, due: Instant) -> Result<(), Box<dyn Error>> {
+    async fn wait_until(&self, due: Instant) -> Outcome<()> {
         let left = due.saturating_duration_since(Instant::now());
         if left.is_zero() {
             return Ok(());

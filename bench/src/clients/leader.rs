@@ -1,12 +1,12 @@
 //! Leader discovery with blocking Metadata requests.
 
 use super::session::Topic;
+use crate::measure::Outcome;
 use quorate_client::blocking_client::BlockingClient;
 use quorate_raft::NodeId;
 use quorate_security::ClientSecurity;
 use quorate_wire::metadata::{MetadataRequest, MetadataResponse, MetadataTopicRequest};
 use quorate_wire::{ApiRequest, ApiResponse};
-use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -31,7 +31,7 @@ pub(crate) struct Leader {
 }
 
 /// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
-pub(crate) fn find(servers: &[String], topic: &str) -> Result<Leader, Box<dyn Error>> {
+pub(crate) fn find(servers: &[String], topic: &str) -> Outcome<Leader> {
     find_with(servers, topic, &ClientSecurity::default())
 }
 
@@ -40,7 +40,7 @@ pub(crate) fn find_with(
     servers: &[String],
     topic: &str,
     security: &ClientSecurity,
-) -> Result<Leader, Box<dyn Error>> {
+) -> Outcome<Leader> {
     for server in servers {
         split_address(server)?;
     }
@@ -90,27 +90,20 @@ fn ask_all(
 }
 
 /// Splits `HOST:PORT`, and removes the brackets of an IPv6 address.
-pub(crate) fn split_address(address: &str) -> Result<(&str, u16), Box<dyn Error>> {
+pub(crate) fn split_address(address: &str) -> Outcome<(&str, u16)> {
     let parts = address
         .rsplit_once(':')
         .and_then(|(host, port)| Some((host.trim_matches(['[', ']']), port.parse().ok()?)));
     Ok(parts.ok_or_else(|| format!("{address} is no HOST:PORT"))?)
 }
 
-pub(crate) fn connect(
-    server: &str,
-    security: &ClientSecurity,
-) -> Result<BlockingClient, Box<dyn Error>> {
+pub(crate) fn connect(server: &str, security: &ClientSecurity) -> Outcome<BlockingClient> {
     let (host, port) = split_address(server)?;
     let client = BlockingClient::connect(host, port, "quorate-bench", RESPONSE_TIMEOUT, security);
     Ok(client?)
 }
 
-fn ask(
-    server: &str,
-    topic: &str,
-    security: &ClientSecurity,
-) -> Result<MetadataResponse, Box<dyn Error>> {
+fn ask(server: &str, topic: &str, security: &ClientSecurity) -> Outcome<MetadataResponse> {
     let mut client = connect(server, security)?;
     let request = MetadataRequest {
         topics: Some(vec![MetadataTopicRequest {
@@ -129,7 +122,7 @@ fn leader_of(
     response: &MetadataResponse,
     topic: &str,
     security: &ClientSecurity,
-) -> Result<Leader, Box<dyn Error>> {
+) -> Outcome<Leader> {
     let found = response
         .topics
         .iter()

@@ -2,14 +2,13 @@
 
 use super::{CommitOne, TOPIC};
 use crate::measure::pacing::{self, Transport};
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
 use rdkafka::client::{ClientContext, DefaultClientContext};
 use rdkafka::config::ClientConfig;
 use rdkafka::error::KafkaError;
 use rdkafka::message::DeliveryResult;
 use rdkafka::producer::{BaseRecord, ProducerContext, ThreadedProducer};
-use std::error::Error;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -55,7 +54,7 @@ pub(crate) fn create_topic(
     servers: &[String],
     name: &str,
     flush_messages: Option<&str>,
-) -> Result<(), Box<dyn Error>> {
+) -> Outcome<()> {
     let admin: AdminClient<DefaultClientContext> = config(servers).create()?;
     let runtime = tokio::runtime::Builder::new_current_thread().build()?;
     let mut topic = NewTopic::new(name, 1, TopicReplication::Fixed(3));
@@ -80,11 +79,7 @@ pub(crate) fn create_topic(
 }
 
 /// Runs `plan` with `linger.ms=0`.
-pub(crate) fn run(
-    servers: &[String],
-    topic: &str,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
     // Use the Java client's limit. Without a limit, every record is sent in its own batch as soon
     // as an earlier record completes.
     run_with_limit(servers, topic, plan, 5)
@@ -96,18 +91,14 @@ pub(crate) fn run_with_limit(
     topic: &str,
     plan: &Plan,
     requests: u8,
-) -> Result<Latencies, Box<dyn Error>> {
+) -> Outcome<Latencies> {
     let mut config = without_linger(servers);
     config.set("max.in.flight", requests.to_string());
     produce(&config, topic, plan)
 }
 
 /// Runs `plan` as a closed loop with librdkafka's default batching.
-pub(crate) fn batched(
-    servers: &[String],
-    topic: &str,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn batched(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
     // Exclude the initial burst that fills librdkafka's queue.
     let plan = Plan {
         warm_up: Duration::from_millis(500),
@@ -116,7 +107,7 @@ pub(crate) fn batched(
     produce(&config(servers), topic, &plan)
 }
 
-fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Outcome<Latencies> {
     let mut load = Load::new(config, topic, plan.record_size)?;
     // The first record also pays for connecting and leader discovery, so it is not measured.
     load.commit()?;
@@ -125,10 +116,7 @@ fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Result<Latencies,
 
 /// Returns a function that commits one record through librdkafka. `settings` are additional
 /// `KEY=VALUE` client settings.
-pub(crate) fn producer(
-    servers: &[String],
-    settings: &[String],
-) -> Result<CommitOne, Box<dyn Error>> {
+pub(crate) fn producer(servers: &[String], settings: &[String]) -> Outcome<CommitOne> {
     let mut config = without_linger(servers);
     for setting in settings {
         let (key, value) = setting
@@ -160,7 +148,7 @@ impl<'a> Load<'a> {
     }
 
     /// Sends one record, and waits for its delivery report.
-    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+    fn commit(&mut self) -> Outcome<()> {
         let mut done = Vec::new();
         self.send(0)?;
         self.receive(RESPONSE_TIMEOUT, &mut done)?;
@@ -172,13 +160,13 @@ impl<'a> Load<'a> {
 }
 
 impl Transport for Load<'_> {
-    fn send(&mut self, client: usize) -> Result<(), Box<dyn Error>> {
+    fn send(&mut self, client: usize) -> Outcome<()> {
         let record = BaseRecord::<(), _, _>::with_opaque_to(self.topic, client);
         let sent = self.producer.send(record.partition(0).payload(&self.value));
         sent.map_err(|(error, _)| error.into())
     }
 
-    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Result<(), Box<dyn Error>> {
+    fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
         let first = self.delivered.recv_timeout(timeout);
         for (client, error) in first.into_iter().chain(self.delivered.try_iter()) {
             error.map_or(Ok(()), Err)?;

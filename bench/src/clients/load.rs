@@ -10,7 +10,7 @@
 
 use super::leader::{Leader, split_address};
 use super::session::{Committed, ResponseError, Session};
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::ErrorCode;
@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(3);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
 
-type FindLeader<'a> = &'a dyn Fn() -> Result<Leader, Box<dyn Error>>;
+type FindLeader<'a> = &'a dyn Fn() -> Outcome<Leader>;
 
 /// The minimum sleep of an open-loop load. Commits that fall due during the sleep start together,
 /// because at high rates one wake-up per commit would take CPU time from the servers.
@@ -90,7 +90,7 @@ pub(crate) struct Commit {
 
 /// Runs `plan` against the leader and returns the latencies of the commits started after the
 /// warm-up.
-pub(crate) fn run(leader: &Leader, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run(leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
     Ok(latencies_of(&commits(leader, plan)?))
 }
 
@@ -103,10 +103,7 @@ fn latencies_of(commits: &[Commit]) -> Latencies {
 }
 
 /// Works like [`run`], but calls `find` again whenever the leader is lost.
-pub(crate) fn run_through_elections(
-    find: FindLeader<'_>,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run_through_elections(find: FindLeader<'_>, plan: &Plan) -> Outcome<Latencies> {
     let mut commits = Vec::new();
     stream(find, plan, &mut |commit| commits.push(commit))?;
     check_unique_offsets(&mut commits)?;
@@ -119,7 +116,7 @@ pub(crate) fn stream(
     find: FindLeader<'_>,
     plan: &Plan,
     on_commit: &mut dyn FnMut(Commit),
-) -> Result<(), Box<dyn Error>> {
+) -> Outcome<()> {
     let mut leader = find()?;
     let mut load = Load::new(plan, on_commit)?;
     let mut reported_at = None;
@@ -152,7 +149,7 @@ fn is_leader_lost(error: &(dyn Error + 'static)) -> bool {
     }
 }
 
-fn new_ring() -> Result<Ring, Box<dyn Error>> {
+fn new_ring() -> Outcome<Ring> {
     Ok(Ring::new(&RingConfig {
         entries: 64,
         ..RingConfig::available()
@@ -161,7 +158,7 @@ fn new_ring() -> Result<Ring, Box<dyn Error>> {
 
 /// Runs `plan` against the leader and returns every commit started after the warm-up, sorted by
 /// offset.
-pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<dyn Error>> {
+pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Outcome<Vec<Commit>> {
     let mut commits = Vec::new();
     Load::new(plan, &mut |commit| commits.push(commit))?.run(leader, TIMEOUT)?;
     check_unique_offsets(&mut commits)?;
@@ -170,14 +167,11 @@ pub(crate) fn commits(leader: &Leader, plan: &Plan) -> Result<Vec<Commit>, Box<d
 }
 
 /// Builds a batch of one record whose value has `record_size` bytes.
-pub(crate) fn batch(record_size: usize) -> Result<Vec<u8>, Box<dyn Error>> {
+pub(crate) fn batch(record_size: usize) -> Outcome<Vec<u8>> {
     batch_with(None, record_size)
 }
 
-pub(crate) fn batch_with(
-    key: Option<&[u8]>,
-    record_size: usize,
-) -> Result<Vec<u8>, Box<dyn Error>> {
+pub(crate) fn batch_with(key: Option<&[u8]>, record_size: usize) -> Outcome<Vec<u8>> {
     let now = i64::try_from(SystemTime::now().duration_since(UNIX_EPOCH)?.as_millis())?;
     let value: Vec<u8> = (0..record_size).map(|at| at as u8).collect();
     let mut builder = BatchBuilder::produced();
@@ -188,7 +182,7 @@ pub(crate) fn batch_with(
     Ok(builder.build())
 }
 
-fn connect(leader: &Leader, batch: &Bytes) -> Result<Connection, Box<dyn Error>> {
+fn connect(leader: &Leader, batch: &Bytes) -> Outcome<Connection> {
     let (host, port) = split_address(&leader.address)?;
     let mut stream = Err(io::ErrorKind::AddrNotAvailable.into());
     for address in (host, port).to_socket_addrs()? {
@@ -209,7 +203,7 @@ fn connect(leader: &Leader, batch: &Bytes) -> Result<Connection, Box<dyn Error>>
 }
 
 /// Sorts `commits` by offset, and returns an error if two of them have the same offset.
-fn check_unique_offsets(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
+fn check_unique_offsets(commits: &mut [Commit]) -> Outcome<()> {
     commits.sort_unstable_by_key(|commit| commit.base_offset);
     let mut pairs = commits.windows(2);
     match pairs.find(|pair| pair[0].base_offset == pair[1].base_offset) {
@@ -219,7 +213,7 @@ fn check_unique_offsets(commits: &mut [Commit]) -> Result<(), Box<dyn Error>> {
 }
 
 impl<'a> Load<'a> {
-    fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Result<Self, Box<dyn Error>> {
+    fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Outcome<Self> {
         // The default timer slack would start scheduled commits up to 50 us late.
         set_current_timer_slack(NonZeroU64::new(1))?;
         let ring = new_ring()?;
@@ -245,7 +239,7 @@ impl<'a> Load<'a> {
     }
 
     /// Connects to `leader`, and runs the rest of the plan unless it is silent for `silence_max`.
-    fn run(&mut self, leader: &Leader, silence_max: Duration) -> Result<(), Box<dyn Error>> {
+    fn run(&mut self, leader: &Leader, silence_max: Duration) -> Outcome<()> {
         let Plan {
             key,
             record_size,
@@ -300,7 +294,7 @@ impl<'a> Load<'a> {
     }
 
     /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
-    fn begin_due(&mut self) -> Result<Duration, Box<dyn Error>> {
+    fn begin_due(&mut self) -> Outcome<Duration> {
         let mut idle = TIMEOUT;
         while let Some(schedule) = &mut self.schedule
             && schedule.next < self.window.end
@@ -341,7 +335,7 @@ impl<'a> Load<'a> {
         }
     }
 
-    fn on_completion(&mut self, done: Completion, now: Instant) -> Result<(), Box<dyn Error>> {
+    fn on_completion(&mut self, done: Completion, now: Instant) -> Outcome<()> {
         let index = done.user as usize;
         match done.kind {
             CompletionKind::Received { mut buf, result } => {
@@ -369,7 +363,7 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn on_bytes(&mut self, index: usize, bytes: &[u8], now: Instant) -> Result<(), Box<dyn Error>> {
+    fn on_bytes(&mut self, index: usize, bytes: &[u8], now: Instant) -> Outcome<()> {
         let was_ready = self.connections[index].session.is_ready();
         let connection = &mut self.connections[index];
         connection
@@ -394,7 +388,7 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn on_committed(&mut self, done: Committed, now: Instant) -> Result<(), Box<dyn Error>> {
+    fn on_committed(&mut self, done: Committed, now: Instant) -> Outcome<()> {
         let start = self.started.get_mut(done.client).and_then(Option::take);
         let start = start.ok_or("a response for a client without a pending request")?;
         self.last_commit = now;
@@ -409,7 +403,7 @@ impl<'a> Load<'a> {
 
     /// Starts an idle client's next commit (closed loop), or returns the client to the free list
     /// (open loop).
-    fn on_client_idle(&mut self, client: usize, now: Instant) -> Result<(), Box<dyn Error>> {
+    fn on_client_idle(&mut self, client: usize, now: Instant) -> Outcome<()> {
         match &mut self.schedule {
             Some(schedule) => schedule.free.push(client),
             None if now < self.window.end && self.plan.budget.take() => {
@@ -420,7 +414,7 @@ impl<'a> Load<'a> {
         Ok(())
     }
 
-    fn produce(&mut self, client: usize, start: Instant) -> Result<(), Box<dyn Error>> {
+    fn produce(&mut self, client: usize, start: Instant) -> Outcome<()> {
         let index = client % self.connections.len();
         self.started[client] = Some(start);
         self.connections[index].session.produce(client)

@@ -1,6 +1,7 @@
 //! A rate-limited background consumer that reads the log repeatedly from its start, and helpers
 //! that fill the log.
 
+use crate::measure::Outcome;
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec};
 use quorate_format::{BatchBuilder, NewRecord, batches};
@@ -107,7 +108,7 @@ impl Reader {
     }
 
     /// Stops the consumer and returns its average throughput in bytes per second.
-    pub(crate) fn stop(self) -> Result<f64, Box<dyn std::error::Error>> {
+    pub(crate) fn stop(self) -> Outcome<f64> {
         let elapsed = self.started.elapsed().as_secs_f64();
         self.stop.store(true, Ordering::Relaxed);
         let read = self.bytes.load(Ordering::Relaxed) as f64;

@@ -1,5 +1,6 @@
 //! A sans-I/O client connection that encodes Produce requests and validates their responses.
 
+use crate::measure::Outcome;
 use bytes::Bytes;
 use quorate_client::outbound::Outbound;
 use quorate_raft::ErrorCode;
@@ -8,7 +9,6 @@ use quorate_wire::produce::{
     ProducePartition, ProducePartitionResponse, ProduceRequest, ProduceTopic,
 };
 use quorate_wire::{ApiRequest, ApiResponse, Uuid};
-use std::error::Error;
 
 /// The wire value of `acks=all`, which makes the server respond only after the commit.
 const ACKS_ALL: i16 = -1;
@@ -101,13 +101,13 @@ impl Session {
         self.outbound.is_ready()
     }
 
-    pub(crate) fn produce(&mut self, client: usize) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn produce(&mut self, client: usize) -> Outcome<()> {
         let id = i32::try_from(client)?;
         Ok(self.outbound.enqueue(&self.request, id)?)
     }
 
     /// Validates the next response and returns its commit, or `None` if no response has arrived.
-    pub(crate) fn next_committed(&mut self) -> Result<Option<Committed>, Box<dyn Error>> {
+    pub(crate) fn next_committed(&mut self) -> Outcome<Option<Committed>> {
         let Some((client, response)) = self.outbound.next_response()? else {
             return Ok(None);
         };

@@ -3,10 +3,10 @@
 use super::load::batch;
 use super::session::{ResponseError, Session, Topic};
 use super::{TOPIC, leader};
+use crate::measure::Outcome;
 use bytes::Bytes;
 use quorate_raft::ErrorCode;
 use quorate_security::Speaker;
-use std::error::Error;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::Arc;
@@ -50,10 +50,7 @@ pub(crate) struct Writers {
 impl Writers {
     /// Starts a client thread for each `(id, address)` in `voters`, producing values of
     /// `record_size` bytes.
-    pub(crate) fn start(
-        voters: &[(i32, String)],
-        record_size: usize,
-    ) -> Result<Writers, Box<dyn Error>> {
+    pub(crate) fn start(voters: &[(i32, String)], record_size: usize) -> Outcome<Writers> {
         let addresses: Vec<String> = voters.iter().map(|(_, address)| address.clone()).collect();
         let topic = leader::find(&addresses, TOPIC)?.topic;
         let batch = Bytes::from(batch(record_size)?);
@@ -74,7 +71,7 @@ impl Writers {
     }
 
     /// Blocks until `voter` acknowledges a new commit.
-    pub(crate) fn wait_for_commit_of(&mut self, voter: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_for_commit_of(&mut self, voter: i32) -> Outcome<()> {
         let now = Instant::now();
         self.next_commit(|commit| commit.voter == voter && commit.at > now)?;
         Ok(())
@@ -82,11 +79,7 @@ impl Writers {
 
     /// Waits for the first commit after `start` that is acknowledged by a voter other than
     /// `leader`.
-    pub(crate) fn next_change_from(
-        &mut self,
-        leader: i32,
-        start: Instant,
-    ) -> Result<Change, Box<dyn Error>> {
+    pub(crate) fn next_change_from(&mut self, leader: i32, start: Instant) -> Outcome<Change> {
         let mut last_before = start;
         loop {
             let commit = self.next_commit(|commit| commit.at > start)?;
@@ -105,10 +98,7 @@ impl Writers {
         self.commits.try_iter().collect()
     }
 
-    fn next_commit(
-        &mut self,
-        is_meant: impl Fn(&Commit) -> bool,
-    ) -> Result<Commit, Box<dyn Error>> {
+    fn next_commit(&mut self, is_meant: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
         let end = Instant::now() + TIMEOUT;
         loop {
             let left = end.saturating_duration_since(Instant::now());
@@ -146,7 +136,7 @@ impl Writer {
         }
     }
 
-    fn write_until_it_breaks(&self) -> Result<(), Box<dyn Error>> {
+    fn write_until_it_breaks(&self) -> Outcome<()> {
         let mut session = Session::new(&self.topic, self.batch.clone());
         let mut stream = open(&self.address, &mut session)?;
         while !self.stop.load(Ordering::Acquire) {
@@ -167,7 +157,7 @@ impl Writer {
 }
 
 /// Connects, and waits until the session is ready.
-pub(crate) fn open(address: &str, session: &mut Session) -> Result<TcpStream, Box<dyn Error>> {
+pub(crate) fn open(address: &str, session: &mut Session) -> Outcome<TcpStream> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     while session.next_committed()?.is_none() && !session.is_ready() {
@@ -178,10 +168,7 @@ pub(crate) fn open(address: &str, session: &mut Session) -> Result<TcpStream, Bo
 
 /// Waits for a Produce response and returns its base offset, or `None` if the server is not the
 /// leader.
-pub(crate) fn committed(
-    stream: &mut TcpStream,
-    session: &mut Session,
-) -> Result<Option<i64>, Box<dyn Error>> {
+pub(crate) fn committed(stream: &mut TcpStream, session: &mut Session) -> Outcome<Option<i64>> {
     loop {
         match session.next_committed() {
             Ok(Some(committed)) => return Ok(Some(committed.base_offset)),
@@ -198,7 +185,7 @@ pub(crate) fn committed(
 }
 
 /// Writes any pending output to `stream`, then blocks for one read.
-fn exchange(stream: &mut TcpStream, session: &mut Session) -> Result<(), Box<dyn Error>> {
+fn exchange(stream: &mut TcpStream, session: &mut Session) -> Outcome<()> {
     if let Some(output) = session.take_output() {
         stream.write_all(&output)?;
         session.recycle(output);

@@ -1,9 +1,9 @@
 //! The latency histogram used by all benchmarks.
 
+use super::Outcome;
 use hdrhistogram::Histogram;
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
-use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -112,7 +112,7 @@ impl HistogramLog {
         label: &str,
         duration: Duration,
         latencies: &Latencies,
-    ) -> Result<(), Box<dyn Error>> {
+    ) -> Outcome<()> {
         let Some(path) = &self.path else {
             return Ok(());
         };

@@ -1,9 +1,9 @@
 //! Describes the machine on which a measurement runs.
 
+use super::Outcome;
 use quorate_engine::start::flush_probe::device_of;
 use quorate_ring::{Engine, RingConfig};
 use quorate_storage::check_data_dir;
-use std::error::Error;
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -19,7 +19,7 @@ pub(crate) fn has_uring() -> bool {
 }
 
 /// Describes the CPU, memory and kernel, and the disk that holds `dir`.
-pub(crate) fn describe(dir: &Path) -> Result<String, Box<dyn Error>> {
+pub(crate) fn describe(dir: &Path) -> Outcome<String> {
     let device = device_of(dir)?;
     let queue = |name: &str| {
         let path = format!("/sys/dev/block/{device}/queue/{name}");

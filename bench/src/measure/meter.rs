@@ -1,9 +1,9 @@
 //! Measures the CPU, memory and disk usage of a run, from `/proc` and `/sys`.
 
+use super::Outcome;
 use quorate_engine::start::flush_probe::device_of;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::ops::{AddAssign, Mul, Sub};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -36,7 +36,7 @@ pub(crate) struct Usage {
 }
 
 impl Meter {
-    pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Result<Meter, Box<dyn Error>> {
+    pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Outcome<Meter> {
         let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
         // The kernel counts flushes only for the whole disk, not for a partition.
         let disk = match device.join("partition").exists() {
@@ -48,7 +48,7 @@ impl Meter {
 
     /// Waits up to a few seconds for the servers to stop writing, so that their background work
     /// does not affect the next measurement.
-    pub(crate) fn wait_until_idle(&self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_until_idle(&self) -> Outcome<()> {
         let written = || bytes_written(self.servers.iter().copied());
         let end = Instant::now() + TIMEOUT;
         let mut before = written()?;
@@ -62,7 +62,7 @@ impl Meter {
         }
     }
 
-    pub(crate) fn read(&self) -> Result<Usage, Box<dyn Error>> {
+    pub(crate) fn read(&self) -> Outcome<Usage> {
         let cpu = |process: &u32| cpu_s(&process.to_string());
         let stat = fs::read_to_string(&self.disk)?;
         let stat: Vec<f64> = stat.split_whitespace().flat_map(str::parse).collect();

@@ -1,8 +1,8 @@
 //! Prints benchmark results. Each result is printed as text when it is ready. With `--json`, the
 //! text goes to standard error and one JSON array goes to standard output at the end.
 
+use super::Outcome;
 use serde::Serialize;
-use std::error::Error;
 use std::fmt::Display;
 
 /// Prints a line to standard output, or to standard error in JSON mode.
@@ -14,7 +14,7 @@ pub(crate) fn print_line(is_json: bool, words: impl Display) {
 }
 
 /// Prints all results as a JSON array if `is_json` is set.
-pub(crate) fn finish<T: Serialize>(is_json: bool, all: &[T]) -> Result<(), Box<dyn Error>> {
+pub(crate) fn finish<T: Serialize>(is_json: bool, all: &[T]) -> Outcome<()> {
     if is_json {
         println!("{}", serde_json::to_string(all)?);
     }

@@ -96,8 +96,7 @@ mod tests {
     fn a_stall_counts_for_every_commit_that_was_due_meanwhile() {
         let plan = Plan {
             rate: Some(1000.0),
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(0.2)
+            ..Plan::one_client(0.2).without_warm_up()
         };
         let latencies = run(&mut Stalling::default(), &plan).unwrap();
         assert_eq!(latencies.count(), 200);

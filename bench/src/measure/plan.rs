@@ -7,6 +7,8 @@ use std::time::Duration;
 
 /// The default limit on connections. Additional clients share them.
 pub(crate) const CONNECTIONS_MAX: usize = 16;
+/// The most commits in flight in an open loop. Later commits wait, and that wait counts.
+pub(crate) const OPEN_LOOP_CLIENTS: usize = 4096;
 
 /// The workload and duration of one benchmark run.
 #[derive(Clone, Debug)]
@@ -47,12 +49,24 @@ impl Plan {
         self.clients == 1
     }
 
-    /// Returns a plan for a single client with 256-byte records and a short warm-up.
     pub(crate) fn one_client(seconds: f64) -> Self {
+        Self::closed(1, seconds)
+    }
+
+    /// Returns an open loop that starts `rate` commits per second.
+    pub(crate) fn open(rate: f64, seconds: f64) -> Self {
+        Self {
+            rate: Some(rate),
+            ..Self::closed(OPEN_LOOP_CLIENTS, seconds)
+        }
+    }
+
+    /// Returns a closed loop with `clients` commits of 256 bytes in flight, and a short warm-up.
+    pub(crate) fn closed(clients: usize, seconds: f64) -> Self {
         Self {
             key: None,
             budget: Default::default(),
-            clients: 1,
+            clients,
             connections: CONNECTIONS_MAX,
             rate: None,
             record_size: 256,
@@ -60,6 +74,11 @@ impl Plan {
             duration: Duration::from_secs_f64(seconds),
             spin: Duration::ZERO,
         }
+    }
+
+    pub(crate) fn without_warm_up(mut self) -> Self {
+        self.warm_up = Duration::ZERO;
+        self
     }
 }
 

@@ -1,9 +1,8 @@
 //! Collects the per-round values of named metrics for several systems.
 
 use super::latency::median;
-use super::output;
+use super::{Outcome, output};
 use serde::{Deserialize, Serialize};
-use std::error::Error;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Series {
@@ -39,7 +38,7 @@ impl Rounds {
         series.map_or(&[], |series| &series.rounds)
     }
 
-    pub(crate) fn print(&self, json: bool) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn print(&self, json: bool) -> Outcome<()> {
         for Series {
             system,
             figure,

@@ -8,14 +8,13 @@ mod cpu;
 pub(crate) mod summary;
 
 use super::latency::{HistogramLog, median};
+use super::plan::OPEN_LOOP_CLIENTS;
 use super::{Latencies, Outcome, Plan};
 use clap::value_parser;
 use cpu::CpuMeter;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// The most commits in flight in an open loop. Later commits wait, and that wait counts.
-pub(crate) const OPEN_LOOP_CLIENTS: usize = 4096;
 /// The rise in median latency over a system's lowest one at which it counts as saturated.
 const SATURATED_US: f64 = 50_000.0;
 const RATES: &str = "500,2000,5000,10000,25000,50000,100000,200000,400000,800000,1600000";

@@ -6,11 +6,10 @@ use super::rounds::Rounds;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
-use std::error::Error;
 use std::path::Path;
 
 /// Writes the given `columns` of `rows` to a CSV file.
-pub(crate) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Result<(), Box<dyn Error>> {
+pub(crate) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Outcome<()> {
     let mut file = csv::Writer::from_path(path)?;
     file.write_record(columns)?;
     for row in rows {
@@ -53,7 +52,7 @@ fn cell(value: &Value) -> String {
 }
 
 /// Reads a CSV file into JSON objects. Empty cells become null, and a missing file yields no rows.
-pub(crate) fn read(path: &Path) -> Result<Vec<Value>, Box<dyn Error>> {
+pub(crate) fn read(path: &Path) -> Outcome<Vec<Value>> {
     if !path.exists() {
         return Ok(Vec::new());
     }

@@ -3,8 +3,7 @@
 use super::Report;
 use super::origin::{Origin, command, versions};
 use crate::commands::comparisons::etcd_api::SYSTEMS;
-use crate::measure::table;
-use std::error::Error;
+use crate::measure::{Outcome, table};
 
 const INTRODUCTION: &str = "\
 # etcd's API
@@ -28,7 +27,7 @@ const METHOD: &str = "\
 - A **start** follows SIGKILL of a follower, with a warm page cache. It ends with a linearizable
   Range. Faults and starts have three rounds. The memory after the load is from a single load.\n";
 
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (rounds, ms) = (report.either("5", "1"), report.either("600", "200"));
     let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
     let keys = report.either("100000,1000000", "10000");

@@ -2,9 +2,8 @@
 
 use super::origin::{Origin, command};
 use super::{Report, list, words};
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use serde_json::Value;
-use std::error::Error;
 
 const INTRODUCTION: &str = "\
 # Failover
@@ -42,7 +41,7 @@ const CLIENTS: [(&str, &str, &str); 4] = [
 ];
 
 /// Measures all faults and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let mut text = INTRODUCTION.to_owned();
     text += &table::header(&["client", "fault", "rounds", "median", "longest"]);
     for (client, rounds, arguments) in CLIENTS {

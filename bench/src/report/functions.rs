@@ -2,9 +2,8 @@
 
 use super::Report;
 use super::origin::Origin;
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use serde_json::Value;
-use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -30,7 +29,7 @@ A baseline for changes to the hot path. Compare with it only on the same machine
 after the change.\n\n";
 
 /// Runs the benchmarks and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let origin = Origin::now(report, "functions")?;
     let mut text = format!("{INTRODUCTION}{origin}\n\n");
     text += &origin.command("functions");
@@ -38,7 +37,7 @@ pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
 }
 
 /// Runs `cargo bench` and formats the results as a Markdown table. Requires the source tree.
-fn table() -> Result<String, Box<dyn Error>> {
+fn table() -> Outcome<String> {
     let status = Command::new("cargo")
         .args(COMMAND.split_whitespace())
         .status()
@@ -75,7 +74,7 @@ fn time(ns: f64) -> String {
 }
 
 /// Recursively collects Criterion's latest results from `dir` into `rows`.
-fn collect(dir: &Path, rows: &mut Vec<Row>) -> Result<(), Box<dyn Error>> {
+fn collect(dir: &Path, rows: &mut Vec<Row>) -> Outcome<()> {
     for entry in fs::read_dir(dir).map_err(|error| format!("{}: {error}", dir.display()))? {
         let path = entry?.path();
         if path.file_name().is_some_and(|name| name == "new") {
@@ -87,10 +86,8 @@ fn collect(dir: &Path, rows: &mut Vec<Row>) -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-fn row(dir: &Path) -> Result<Row, Box<dyn Error>> {
-    let read = |name| -> Result<Value, Box<dyn Error>> {
-        Ok(serde_json::from_slice(&fs::read(dir.join(name))?)?)
-    };
+fn row(dir: &Path) -> Outcome<Row> {
+    let read = |name| -> Outcome<Value> { Ok(serde_json::from_slice(&fs::read(dir.join(name))?)?) };
     let (what, estimates) = (read("benchmark.json")?, read("estimates.json")?);
     let median = &estimates["median"];
     let number = |value: &Value| value.as_f64().ok_or("a figure is missing");

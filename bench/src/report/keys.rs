@@ -5,10 +5,10 @@ use super::{Report, list, number, words};
 use crate::commands::comparisons::keys::{
     CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE,
 };
+use crate::measure::Outcome;
 use crate::measure::table::{self, median_and_range};
 use crate::systems::quorate::flush_method;
 use serde_json::Value;
-use std::error::Error;
 
 const INTRODUCTION: &str = "\
 # Keys and conditions
@@ -71,7 +71,7 @@ const INDEX_COLUMNS: [(&str, &str, usize); 8] = [
 ];
 
 /// Measures everything and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
     let program = arguments
         .quorate

@@ -3,8 +3,7 @@
 use super::Report;
 use super::origin::{Origin, command};
 use crate::commands::comparisons::libraries::SYSTEMS;
-use crate::measure::table;
-use std::error::Error;
+use crate::measure::{Outcome, table};
 
 const INTRODUCTION: &str = "\
 # The embedded engine
@@ -30,7 +29,7 @@ const METHOD: &str = "\
 
 [bench/libraries](../bench/libraries) has the programs of both libraries.\n";
 
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (rounds, ms) = (report.either("7", "1"), report.either("700", "200"));
     let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
     let figures =

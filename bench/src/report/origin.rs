@@ -1,10 +1,10 @@
 //! Records the date, machine and software versions of a measurement.
 
 use super::Report;
+use crate::measure::Outcome;
 use crate::systems::processes::output_of;
 use quorate_testbed::own_quorate;
 use serde::{Deserialize, Serialize};
-use std::error::Error;
 use std::fmt;
 use std::path::Path;
 use std::process::Command;
@@ -26,7 +26,7 @@ pub(super) struct Origin {
 
 impl Origin {
     /// Describes a measurement of `part` on the current machine and commit.
-    pub(super) fn now(report: &Report<'_>, part: &str) -> Result<Self, Box<dyn Error>> {
+    pub(super) fn now(report: &Report<'_>, part: &str) -> Outcome<Self> {
         Ok(Self {
             part: part.to_owned(),
             date: report.arguments.date.clone(),

@@ -20,11 +20,10 @@ use super::origin::Origin;
 use super::{Report, list, words};
 use crate::clients::load;
 use crate::commands::own_hosts::flame;
-use crate::measure::{Plan, table};
+use crate::measure::{Outcome, Plan, table};
 use crate::systems::quorate::{Quorum, Setup, flush_method};
 use clap::ValueEnum;
 use serde_json::{Value, json};
-use std::error::Error;
 use std::path::Path;
 use std::time::Duration;
 use std::{fs, thread};
@@ -201,13 +200,13 @@ impl Part {
     }
 }
 
-type Written = Result<(), Box<dyn Error>>;
+type Written = Outcome<()>;
 
 /// The result rows of every part of the report.
 struct Figures(Vec<(Part, Vec<Value>)>);
 
 impl Figures {
-    fn read(report: &Report<'_>) -> Result<Self, Box<dyn Error>> {
+    fn read(report: &Report<'_>) -> Outcome<Self> {
         let parts = Part::all().iter();
         let read =
             parts.map(|part| Ok((*part, table::read(&report.file_path(part.key(), "csv"))?)));
@@ -223,10 +222,7 @@ impl Figures {
 }
 
 /// Measures the chosen parts, by default all of them, and returns the page.
-pub(super) fn write(
-    report: &Report<'_>,
-    missed: &mut Vec<String>,
-) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<String> {
     let arguments = report.arguments;
     let chosen = match arguments.topic.as_str() {
         _ if arguments.redraw || !arguments.part.is_empty() => &arguments.part[..],
@@ -264,7 +260,7 @@ pub(super) fn write(
     text::write(report, &figures)
 }
 
-fn measure(report: &Report<'_>, part: Part) -> Result<Vec<Value>, Box<dyn Error>> {
+fn measure(report: &Report<'_>, part: Part) -> Outcome<Vec<Value>> {
     let measured = match part {
         Part::Logs | Part::Stores | Part::Delivery | Part::Tools | Part::Fsync => {
             rivals::measure(report, part)
@@ -336,7 +332,7 @@ fn others(directory: &Path) -> String {
 }
 
 /// Finds the fastest baseline configurations, then measures them in alternation with real commits.
-fn floor(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
+fn floor(report: &Report<'_>) -> Outcome<Vec<Value>> {
     let all = report.measure(&["floor", "--seconds", report.either("0.25", "0.1")])?;
     let method = all["method"].as_str().ok_or("the floor has no method")?;
     let seconds = report.either("1", "0.5");
@@ -388,7 +384,7 @@ fn timeline(measured: &Value) -> Vec<Value> {
     slowest.chain(events).collect()
 }
 
-fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+fn compare(report: &Report<'_>) -> Outcome<Value> {
     let peers = report.arguments.peers_dir.to_string_lossy().into_owned();
     let loads = "--in-flight=1,256 --record-size=256 --rate=1000 --seconds=0.4";
     let mut arguments = vec![
@@ -408,7 +404,7 @@ fn compare(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     report.measure(&arguments)
 }
 
-fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+fn disturbed(report: &Report<'_>) -> Outcome<Value> {
     let rounds = report.either("3", "2");
     report.measure(&[
         "disturbed",
@@ -421,7 +417,7 @@ fn disturbed(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
     ])
 }
 
-fn settings(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+fn settings(report: &Report<'_>) -> Outcome<Value> {
     let mut arguments = vec!["settings", "--clients", "1,64"];
     arguments.extend(["--seconds", "0.2"]);
     arguments.extend(["--rounds", report.either("15", "1")]);
@@ -432,14 +428,13 @@ fn settings(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
 }
 
 /// Writes flamegraphs of the leader and a follower under load. Returns no rows.
-fn flames(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
+fn flames(report: &Report<'_>) -> Outcome<Vec<Value>> {
     let quorum = Quorum::start(&Setup::new(None, &report.arguments.dir))?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let plan = Plan {
-        clients: FLAME_CLIENTS,
         warm_up: Duration::from_secs(1),
-        ..Plan::one_client(FLAME_SECONDS as f64)
+        ..Plan::closed(FLAME_CLIENTS, FLAME_SECONDS as f64)
     };
     let processes = quorum.processes();
     let process = |is_meant: &dyn Fn(i32) -> bool| {

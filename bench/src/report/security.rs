@@ -2,8 +2,7 @@
 
 use super::origin::Origin;
 use super::{Report, list, number, words};
-use crate::measure::table;
-use std::error::Error;
+use crate::measure::{Outcome, table};
 
 const INTRODUCTION: &str = "\
 # Encryption
@@ -16,7 +15,7 @@ Both listeners get the same work in turns. A ratio is the median of the ratios o
 voters and the client share the CPUs, so the rates include the work of both ends.\n\n";
 
 /// Measures everything and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rounds = report.either("15", "1");
     let rows = report.measure(&["secured", "--rounds", rounds, "--seconds", "0.4"])?;
     let origin = Origin::now(report, "security")?;

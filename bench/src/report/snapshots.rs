@@ -2,9 +2,8 @@
 
 use super::origin::Origin;
 use super::{Report, list, number};
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use serde_json::Value;
-use std::error::Error;
 
 const INTRODUCTION: &str = "\
 # Snapshots and starts
@@ -41,7 +40,7 @@ Before each start the file system's caches are dropped. This log has no key inde
 [rebuilding takes longer](keys.md#many-keys).\n\n";
 
 /// Measures everything and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let keys = report.either("10000,1000000,10000000", "1000,10000");
     let making = report.measure(&["snapshot", "--keys", keys])?;
     let rounds = report.either("3", "1");

@@ -4,10 +4,9 @@ use super::origin::Origin;
 use super::{Report, list, number, words};
 use crate::commands::own_hosts::flame;
 use crate::measure::machine::io_engine;
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use quorate_engine::start::flush_probe::{self, Choice};
 use serde_json::Value;
-use std::error::Error;
 use std::time::Duration;
 
 /// The duration of the flush method comparison, which runs once with idle and once with busy CPUs.
@@ -51,7 +50,7 @@ struct Measured {
 }
 
 /// Measures everything and returns the page.
-pub(super) fn write(report: &Report<'_>) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let pairs = report.arguments.pairs.to_string();
     let log = [
         "log",

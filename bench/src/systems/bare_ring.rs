@@ -1,8 +1,8 @@
 //! A minimal ring that only writes and flushes buffers. It is the baseline for the log benchmarks,
 //! with no checksums, copies or bookkeeping.
 
+use crate::measure::Outcome;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, Wait};
-use std::error::Error;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -45,7 +45,7 @@ impl BareRing {
     }
 
     /// Blocks until at least `count` operations have completed.
-    pub(crate) fn wait_for(&mut self, count: usize) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn wait_for(&mut self, count: usize) -> Outcome<()> {
         let mut ended = 0;
         while ended < count {
             let Self { ring, done, .. } = self;

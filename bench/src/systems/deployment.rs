@@ -1,8 +1,7 @@
 //! The workloads of the `volumes` benchmark, and its handle to a system under test.
 
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use serde::Serialize;
-use std::error::Error;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -27,17 +26,16 @@ impl Load {
             Self::Batched => (50_000, 256),
         };
         Plan {
-            clients,
             record_size,
             warm_up: std::time::Duration::ZERO,
-            ..Plan::one_client(seconds)
+            ..Plan::closed(clients, seconds)
         }
     }
 }
 
 /// A function that runs a load for the given number of seconds. It returns `None` if the system
 /// does not support the load.
-type Client = Box<dyn Fn(Load, f64) -> Result<Option<Latencies>, Box<dyn Error>>>;
+type Client = Box<dyn Fn(Load, f64) -> Outcome<Option<Latencies>>>;
 
 pub(crate) struct Deployment {
     pub run: Client,

@@ -1,9 +1,9 @@
 //! Three volumes, real or modelled, and their traffic.
 
+use crate::measure::Outcome;
 use quorate_engine::start::flush_probe::device_of;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
 use rustix::fs::syncfs;
-use std::error::Error;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -68,7 +68,7 @@ pub(crate) struct Traffic {
 
 impl Volumes {
     /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
-    pub(crate) fn new(choice: &Choice, parent: &Path) -> Result<Self, Box<dyn Error>> {
+    pub(crate) fn new(choice: &Choice, parent: &Path) -> Outcome<Self> {
         let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
         if roots.is_empty() {
             ModelDisk::check_machine().map_err(|lack| {
@@ -97,7 +97,7 @@ impl Volumes {
     }
 
     /// Flushes each volume's dirty pages and returns its I/O counters.
-    pub(crate) fn traffic(&self) -> Result<Vec<Traffic>, Box<dyn Error>> {
+    pub(crate) fn traffic(&self) -> Outcome<Vec<Traffic>> {
         let of_one = |dir: &TempDir| {
             syncfs(File::open(dir)?)?;
             let path = format!("/sys/dev/block/{}/stat", device_of(dir.path())?);

@@ -7,9 +7,9 @@ mod server;
 
 use crate::clients::leader::Leader;
 use crate::clients::session::Topic;
+use crate::measure::Outcome;
 use quorate_testbed::Process;
 use quorate_wire::Uuid;
-use std::error::Error;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
 
@@ -22,7 +22,7 @@ pub(crate) struct Echo {
 }
 
 impl Echo {
-    pub(crate) fn start() -> Result<Echo, Box<dyn Error>> {
+    pub(crate) fn start() -> Outcome<Echo> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("echo-server").stdin(Stdio::null());
         let mut child = Process::spawn(command.stdout(Stdio::piped()))?;

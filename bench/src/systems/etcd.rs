@@ -2,7 +2,7 @@
 
 use super::processes::{Processes, peer_file};
 use super::site::Site;
-use std::error::Error;
+use crate::measure::Outcome;
 use std::path::Path;
 use std::process::Command;
 
@@ -15,11 +15,7 @@ pub(crate) const BASE_PORT: u16 = 32_379;
 const MEMBERS: u16 = 3;
 
 /// Starts the etcd members, and returns their processes and client addresses (`HOST:PORT`).
-pub(crate) fn start(
-    peers: &Path,
-    parent: &Path,
-    site: &Site,
-) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
+pub(crate) fn start(peers: &Path, parent: &Path, site: &Site) -> Outcome<(Processes, Vec<String>)> {
     start_program(
         &peer_file(peers, "etcd")?,
         Processes::new(parent)?,
@@ -35,7 +31,7 @@ pub(crate) fn start_program(
     mut processes: Processes,
     base_port: u16,
     site: &Site,
-) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
+) -> Outcome<(Processes, Vec<String>)> {
     let ports = base_port..base_port + MEMBERS;
     let distant = ports
         .clone()

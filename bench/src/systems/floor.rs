@@ -19,7 +19,7 @@ mod quorum;
 pub(crate) mod way;
 
 use super::site::Site;
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use quorate_testbed::Process;
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, ErrorKind};
@@ -60,7 +60,7 @@ pub(crate) struct MemberArguments {
 }
 
 /// Runs this process as the leader or a follower, until the upstream connection closes.
-pub(crate) fn run_member(arguments: &MemberArguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run_member(arguments: &MemberArguments) -> Outcome<()> {
     if let Some(cpu) = arguments.cpu {
         // Unlike `pin_to_cpu`, this also confines the fsync workers, as `quorate dev` does.
         let mut only = rustix::thread::CpuSet::new();
@@ -93,11 +93,7 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
 
 /// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
 /// disk, the configuration hardly matters.
-pub(crate) fn measure_at(
-    dir: &Path,
-    site: &Site,
-    seconds: f64,
-) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn measure_at(dir: &Path, site: &Site, seconds: f64) -> Outcome<Latencies> {
     measure(&way::all(1)[0], dir, site, seconds, None)
 }
 
@@ -107,7 +103,7 @@ pub(crate) fn measure(
     site: &Site,
     seconds: f64,
     rate: Option<u32>,
-) -> Result<Latencies, Box<dyn Error>> {
+) -> Outcome<Latencies> {
     let members = start_members(way, dir, site)?;
     client::measure(
         members[0].address,
@@ -118,12 +114,7 @@ pub(crate) fn measure(
 }
 
 /// Runs `plan` against unpinned members.
-pub(crate) fn run_plan(
-    engine: Engine,
-    dir: &Path,
-    site: &Site,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run_plan(engine: Engine, dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let members = start_members(
         &Way {
             engine,
@@ -136,7 +127,7 @@ pub(crate) fn run_plan(
 }
 
 /// Starts the three members, and returns the leader first.
-fn start_members(way: &Way, dir: &Path, site: &Site) -> Result<[Member; 3], Box<dyn Error>> {
+fn start_members(way: &Way, dir: &Path, site: &Site) -> Outcome<[Member; 3]> {
     let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
     let (first, second) = (follower(1)?, follower(2)?);
     let addresses = [
@@ -159,7 +150,7 @@ impl Member {
         cpu: Option<usize>,
         dir: &Path,
         followers: &[SocketAddr],
-    ) -> Result<Member, Box<dyn Error>> {
+    ) -> Outcome<Member> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("floor-member").arg("--dir").arg(dir);
         command.arg("--engine").arg(way.engine.to_string());

@@ -2,7 +2,7 @@
 
 use super::processes::{Processes, peer_file};
 use super::site::Site;
-use std::error::Error;
+use crate::measure::Outcome;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -21,7 +21,7 @@ const HEAP: &str = "-Xmx700m";
 const CLUSTER_ID: &str = "4L6g3nShT-eMCtK--X86sw";
 
 /// Returns a `java` command that runs `class` from Kafka's jars.
-pub(crate) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box<dyn Error>> {
+pub(crate) fn java(peers: &Path, heap: &str, class: &str) -> Outcome<Command> {
     let jars = peer_file(peers, "kafka")?;
     let mut command = Command::new("java");
     let logging = jars.join("log4j2.yaml");
@@ -35,11 +35,7 @@ pub(crate) fn java(peers: &Path, heap: &str, class: &str) -> Result<Command, Box
 
 /// Starts the Kafka nodes, and returns their processes and client addresses (`HOST:PORT`). Startup
 /// takes about 30 seconds.
-pub(crate) fn start(
-    peers: &Path,
-    parent: &Path,
-    site: &Site,
-) -> Result<(Processes, Vec<String>), Box<dyn Error>> {
+pub(crate) fn start(peers: &Path, parent: &Path, site: &Site) -> Outcome<(Processes, Vec<String>)> {
     let mut processes = Processes::new(parent)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..).zip(ports.clone()).map(|(id, port)| {

@@ -1,7 +1,7 @@
 //! Manages the child processes and data directories of the compared systems.
 
+use crate::measure::Outcome;
 use quorate_testbed::{Cluster, poll_until};
-use std::error::Error;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ pub(crate) struct Processes {
 impl Processes {
     /// Creates an empty cluster with a new directory under `parent`. It takes no machine lock,
     /// because a benchmark must not queue behind tests.
-    pub(crate) fn new(parent: &Path) -> Result<Processes, Box<dyn Error>> {
+    pub(crate) fn new(parent: &Path) -> Outcome<Processes> {
         fs::create_dir_all(parent).map_err(|error| format!("{}: {error}", parent.display()))?;
         Ok(Processes {
             cluster: Cluster::temporary(parent, "node-", None)?,
@@ -32,7 +32,7 @@ impl Processes {
     }
 
     /// Starts the next node, and sends all its output to its log.
-    pub(crate) fn start(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn start(&mut self, mut command: Command) -> Outcome<()> {
         let log = self.cluster.messages(self.commands.len() as i32);
         let log = fs::File::options().create(true).append(true).open(log)?;
         command.stdin(Stdio::null()).stdout(log);
@@ -46,13 +46,13 @@ impl Processes {
     }
 
     /// Starts the next node with piped stdin and stdout, for use with [`Self::ask`].
-    pub(crate) fn start_piped(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn start_piped(&mut self, mut command: Command) -> Outcome<()> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
         self.spawn(command)
     }
 
     /// Writes `line` to a process's stdin and returns the next line from its stdout.
-    pub(crate) fn ask(&mut self, index: usize, line: &str) -> Result<String, Box<dyn Error>> {
+    pub(crate) fn ask(&mut self, index: usize, line: &str) -> Outcome<String> {
         let process = self.cluster.process_mut(index as i32);
         let process = process.expect("the node was started");
         let sent = writeln!(process.stdin.as_ref().expect("stdin is piped"), "{line}");
@@ -63,7 +63,7 @@ impl Processes {
         }
     }
 
-    fn spawn(&mut self, mut command: Command) -> Result<(), Box<dyn Error>> {
+    fn spawn(&mut self, mut command: Command) -> Outcome<()> {
         self.cluster
             .spawn(self.commands.len() as i32, &mut command)?;
         self.commands.push(command);
@@ -78,7 +78,7 @@ impl Processes {
 }
 
 /// Runs `command` and returns its standard output, or an error with its standard error.
-pub(crate) fn output_of(command: &mut Command) -> Result<String, Box<dyn Error>> {
+pub(crate) fn output_of(command: &mut Command) -> Outcome<String> {
     let program = command.get_program().display().to_string();
     let output = command
         .output()
@@ -110,7 +110,7 @@ pub(crate) fn poll_with_pause<T>(
 
 /// Returns the path of a file that `bench/peers/get` installs in `peers`, or an error with
 /// instructions if it is missing.
-pub(crate) fn peer_file(peers: &Path, name: &str) -> Result<PathBuf, Box<dyn Error>> {
+pub(crate) fn peer_file(peers: &Path, name: &str) -> Outcome<PathBuf> {
     let path = peers.join(name);
     match path.exists() {
         true => Ok(path.canonicalize()?),

@@ -3,6 +3,7 @@
 use super::processes::poll_with_pause;
 use crate::clients::TOPIC;
 use crate::clients::leader::{self, Leader};
+use crate::measure::Outcome;
 use crate::measure::machine::io_engine;
 use crate::measure::meter::bytes_written;
 use quorate_dev::certs::Authority;
@@ -11,7 +12,6 @@ use quorate_security::ClientSecurity;
 use quorate_testbed::{Network, Process, Voters, Way, poll_until};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal};
-use std::error::Error;
 use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
@@ -127,7 +127,7 @@ pub(crate) struct Quorum {
 
 impl Quorum {
     /// Formats and starts the nodes, without waiting for a leader.
-    pub(crate) fn start(setup: &Setup<'_>) -> Result<Quorum, Box<dyn Error>> {
+    pub(crate) fn start(setup: &Setup<'_>) -> Outcome<Quorum> {
         let number = STARTED.fetch_add(1, Ordering::Relaxed);
         let name = format!("quorate-bench-{}-{number}", std::process::id());
         let directory = setup.parent.join(name);
@@ -202,12 +202,12 @@ impl Quorum {
     }
 
     /// Waits for a leader and returns its connection details.
-    pub(crate) fn leader(&self) -> Result<Leader, Box<dyn Error>> {
+    pub(crate) fn leader(&self) -> Outcome<Leader> {
         leader::find(&self.servers(), TOPIC)
     }
 
     /// Returns the voters' TLS addresses in ID order, and the client settings needed to connect.
-    pub(crate) fn encrypted(&self) -> Result<(Vec<String>, ClientSecurity), Box<dyn Error>> {
+    pub(crate) fn encrypted(&self) -> Outcome<(Vec<String>, ClientSecurity)> {
         let voters = self.voters();
         let address = |id| voters.listener(id, ENCRYPTED);
         let security = ClientSecurity::from_file(&self.directory.join(CLIENT_SETTINGS))?;
@@ -233,7 +233,7 @@ impl Quorum {
     }
 
     /// Returns the process ID of a node, or an error if it is not running.
-    pub(crate) fn process(&self, id: i32) -> Result<u32, Box<dyn Error>> {
+    pub(crate) fn process(&self, id: i32) -> Outcome<u32> {
         Ok(self.voters().process(id).ok_or("a voter has stopped")?)
     }
 
@@ -267,7 +267,7 @@ impl Quorum {
     }
 
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
-    pub(crate) fn wait_until_stable(&self) -> Result<i32, Box<dyn Error>> {
+    pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
         let mut whole_since: Option<(i32, Instant)> = None;
         let leader = poll_with_pause(TIMEOUT, PAUSE, || {
             whole_since = match (self.leader_of_all(), whole_since) {
@@ -287,7 +287,7 @@ impl Quorum {
 
     /// Waits until the quorum is stable and background writes, such as segment preallocation, have
     /// stopped. Returns the leader's ID.
-    pub(crate) fn wait_until_quiet(&self) -> Result<i32, Box<dyn Error>> {
+    pub(crate) fn wait_until_quiet(&self) -> Outcome<i32> {
         let end = Instant::now() + TIMEOUT;
         let mut written = None;
         loop {
@@ -328,20 +328,20 @@ impl Quorum {
         is_whole.then_some(newest.leader_id)
     }
 
-    pub(crate) fn signal(&mut self, id: i32, signal: Signal) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn signal(&mut self, id: i32, signal: Signal) -> Outcome<()> {
         self.expects_exit = matches!(signal, Signal::TERM | Signal::KILL);
         self.voters().signal(id, signal)
     }
 
     /// Starts a leadership transfer to the next voter, without waiting for it to finish.
-    pub(crate) fn start_transfer(&mut self, leader: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn start_transfer(&mut self, leader: i32) -> Outcome<()> {
         let successor = leader % i32::from(VOTERS) + 1;
         self.order = Some(Process::spawn(&mut self.voters().transfer(successor))?);
         Ok(())
     }
 
     /// Runs a `quorate quorum` subcommand against this quorum.
-    pub(crate) fn change(&self, arguments: &[&str]) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn change(&self, arguments: &[&str]) -> Outcome<()> {
         let command = [&["quorum"], arguments].concat();
         let output = self.voters().client(&command).output()?;
         match output.status.success() {
@@ -350,18 +350,18 @@ impl Quorum {
         }
     }
 
-    pub(crate) fn switch_conditions_on(&self) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn switch_conditions_on(&self) -> Outcome<()> {
         self.wait_until_stable()?;
         self.change(&["policy", "--set", "conditions=on"])
     }
 
     /// Kills a voter and waits for its process to exit.
-    pub(crate) fn kill(&mut self, id: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn kill(&mut self, id: i32) -> Outcome<()> {
         self.voters_mut().kill(id)
     }
 
     /// Transfers leadership to voter `id`, unless it is already the leader.
-    pub(crate) fn make_leader(&self, id: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn make_leader(&self, id: i32) -> Outcome<()> {
         match self.wait_until_stable()? == id || self.voters().transfer(id).status()?.success() {
             true => Ok(()),
             false => Err(format!("voter {id} did not become the leader").into()),
@@ -375,7 +375,7 @@ impl Quorum {
 
     /// Adds the spare node as a voter, retrying until it has caught up or the deadline `end`
     /// passes.
-    pub(crate) fn add_spare_node(&self, end: Instant) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn add_spare_node(&self, end: Instant) -> Outcome<()> {
         let id = SPARE_NODE.to_string();
         let limit = end.saturating_duration_since(Instant::now());
         let mut outcome = Ok(());
@@ -397,7 +397,7 @@ impl Quorum {
 
     /// Recovers from the last fault. Waits for a pending leadership transfer, or else heals the
     /// network and resumes or restarts voter `id`.
-    pub(crate) fn repair(&mut self, id: i32) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn repair(&mut self, id: i32) -> Outcome<()> {
         if let Some(mut order) = self.order.take() {
             return match order.wait()? {
                 status if status.success() => Ok(()),
@@ -428,7 +428,7 @@ const ENCRYPTED: &str = "ENCRYPTED";
 const CLIENT_SETTINGS: &str = "client.properties";
 
 /// Adds a TLS listener to each voter, and writes the matching client settings.
-fn encrypt(voters: &mut Voters, directory: &Path) -> Result<(), Box<dyn Error>> {
+fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
     let directory = std::path::absolute(directory)?;
     let now = SystemTime::now().duration_since(UNIX_EPOCH)?;
     let authority = Authority::open(&directory, now.as_secs())?;
@@ -458,7 +458,7 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Result<(), Box<dyn Error>> 
 
 /// Returns the flush method that `quorate format` would choose for `dir`. The disk is probed once
 /// per process, and reports pass the result to their subprocesses in [`FLUSH_METHOD`].
-pub(crate) fn flush_method(dir: &Path) -> Result<&'static str, Box<dyn Error>> {
+pub(crate) fn flush_method(dir: &Path) -> Outcome<&'static str> {
     static CHOSEN: OnceLock<String> = OnceLock::new();
     if let Some(chosen) = CHOSEN.get() {
         return Ok(chosen);
@@ -470,7 +470,7 @@ pub(crate) fn flush_method(dir: &Path) -> Result<&'static str, Box<dyn Error>> {
     Ok(CHOSEN.get_or_init(|| method))
 }
 
-fn best_flush_method(dir: &Path) -> Result<String, Box<dyn Error>> {
+fn best_flush_method(dir: &Path) -> Outcome<String> {
     // Use a unique directory, because another process may be probing concurrently.
     let scratch = dir.join(format!("quorate-bench-{}-probe", std::process::id()));
     fs::create_dir_all(&scratch)?;

@@ -9,13 +9,12 @@ mod driver;
 
 use crate::clients::load;
 use crate::measure::meter::number_after;
-use crate::measure::{Plan, output};
+use crate::measure::{Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use driver::Load;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Serialize;
-use std::error::Error;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -87,7 +86,7 @@ struct Row {
     marginal_allocations: Option<f64>,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let settings = &[&SLOW_SETTINGS.map(str::to_owned)[..], &arguments.set].concat();
     let setup = Setup {
         settings,
@@ -139,14 +138,14 @@ fn valgrind_version() -> Option<(u32, u32)> {
 }
 
 /// Starts and warms up a quorum. Returns it with the IDs of the leader and one follower.
-fn start(setup: &Setup<'_>) -> Result<(Quorum, [i32; 2]), Box<dyn Error>> {
+fn start(setup: &Setup<'_>) -> Outcome<(Quorum, [i32; 2])> {
     let quorum = Quorum::start(setup)?;
     let leader = quorum.wait_until_quiet()?;
     load::run(&quorum.leader()?, &Plan::one_client(0.5))?;
     Ok((quorum, [leader, leader % 3 + 1]))
 }
 
-fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn Error>> {
+fn count(setup: &Setup<'_>, arguments: &Arguments) -> Outcome<Vec<Row>> {
     let (quorum, ids) = start(setup)?;
     let mut load = Load::new(&quorum, arguments)?;
     let before = ids.map(|id| counters(&quorum, id));
@@ -166,7 +165,7 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Result<Vec<Row>, Box<dyn E
             marginal_allocations: None,
         })
     });
-    let mut rows = rows.collect::<Result<Vec<_>, Box<dyn Error>>>()?;
+    let mut rows = rows.collect::<Outcome<Vec<_>>>()?;
     for (row, id) in rows.iter_mut().zip(ids) {
         row.all_calls = all_calls(quorum.process(id)?, &mut load);
     }
@@ -192,7 +191,7 @@ fn all_calls(process: u32, load: &mut Load) -> Option<f64> {
 
 /// Returns the cumulative `io_uring_enter` calls, context switches and CPU microseconds of a node's
 /// raft thread.
-fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
+fn counters(quorum: &Quorum, id: i32) -> Outcome<[f64; 3]> {
     let calls = number_after(&quorum.metrics(id)?, "quorate_ring_enters_total ")?;
     let mut threads = fs::read_dir(format!("/proc/{}/task", quorum.process(id)?))?
         .flatten()
@@ -207,12 +206,7 @@ fn counters(quorum: &Quorum, id: i32) -> Result<[f64; 3], Box<dyn Error>> {
     Ok([calls, switches, cpu_ns / 1e3])
 }
 
-fn profile(
-    setup: &Setup<'_>,
-    arguments: &Arguments,
-    dir: &Path,
-    rows: &mut [Row],
-) -> Result<(), Box<dyn Error>> {
+fn profile(setup: &Setup<'_>, arguments: &Arguments, dir: &Path, rows: &mut [Row]) -> Outcome<()> {
     fs::create_dir_all(dir)?;
     let program = setup
         .program
@@ -266,7 +260,7 @@ fn profile(
 
 /// Reads the raft thread's profile from one dump of a process. Callgrind numbers the dumps from 1
 /// and names their files `PROCESS.DUMP-THREAD`.
-fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Result<String, Box<dyn Error>> {
+fn raft_thread_profile(dir: &Path, process: u32, dump: u32) -> Outcome<String> {
     let prefix = format!("{process}.{dump}-");
     let profile = fs::read_dir(dir)?
         .flatten()

@@ -3,9 +3,8 @@
 
 use crate::clients::load;
 use crate::commands::own_hosts::commit;
-use crate::measure::Plan;
+use crate::measure::{Outcome, Plan};
 use crate::systems::echo::Echo;
-use std::error::Error;
 use std::time::Duration;
 
 #[derive(clap::Args)]
@@ -25,13 +24,12 @@ pub(crate) struct Arguments {
 }
 
 /// Runs the benchmark for each number of clients and prints the results.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let echo = Echo::start()?;
     let plans = arguments.clients.iter().map(|&clients| Plan {
-        clients,
         record_size: arguments.record_size,
         warm_up: Duration::from_millis(500),
-        ..Plan::one_client(arguments.seconds)
+        ..Plan::closed(clients, arguments.seconds)
     });
     commit::measure_all(
         "an echo server on this machine",

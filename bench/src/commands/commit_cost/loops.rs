@@ -7,7 +7,6 @@ use crate::measure::{Outcome, Plan, output};
 use crate::systems::default_quorum::DefaultQuorum;
 use crate::systems::quorate::{QuorumArguments, Setup};
 use serde::Serialize;
-use std::time::Duration;
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
     ("fused", &["quorate.cores=fused"]),
@@ -60,11 +59,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 ("leader", processes[leader]),
                 ("follower", processes[(leader + 1) % 3]),
             ];
-            let plan = Plan {
-                clients: in_flight,
-                warm_up: Duration::ZERO,
-                ..Plan::one_client(arguments.seconds)
-            };
+            let plan = Plan::closed(in_flight, arguments.seconds).without_warm_up();
             let before = roles.map(|(_, process)| threads_of(process));
             let commits = quorum.addresses.run(&plan)?.count() as f64;
             for ((role, process), before) in roles.into_iter().zip(before) {

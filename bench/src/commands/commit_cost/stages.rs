@@ -5,12 +5,10 @@
 //! the leader does.
 
 use crate::clients::load;
-use crate::measure::{Plan, output};
+use crate::measure::{Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::error::Error;
-use std::time::Duration;
 
 /// The common suffix of the stage histograms' metric names, before `_bucket`, `_sum` or `_count`.
 const FAMILY: &str = "_stage_seconds";
@@ -54,17 +52,13 @@ struct Histogram {
 type Stages = BTreeMap<String, Histogram>;
 
 /// Measures each number of clients and prints the stages.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(&arguments.home.setup())?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let mut rows = Vec::new();
     for &clients in &arguments.clients {
-        let plan = Plan {
-            clients,
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(arguments.seconds)
-        };
+        let plan = Plan::closed(clients, arguments.seconds).without_warm_up();
         let before = read(&quorum, leading)?;
         let total = load::run(&leader, &plan)?;
         let after = read(&quorum, leading)?;
@@ -90,7 +84,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 }
 
 /// Scrapes the stage histograms, and returns the leader's and the sum of the followers'.
-fn read(quorum: &Quorum, leading: i32) -> Result<[Stages; 2], Box<dyn Error>> {
+fn read(quorum: &Quorum, leading: i32) -> Outcome<[Stages; 2]> {
     let mut roles = [Stages::new(), Stages::new()];
     for (id, _) in quorum.processes() {
         let stages = &mut roles[usize::from(id != leading)];

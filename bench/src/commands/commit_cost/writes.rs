@@ -5,11 +5,10 @@
 //! alternative would be safe: without a mark, recovery cannot tell a torn write from corruption,
 //! and the previous group's mark must survive the next write.
 
-use crate::measure::{Latencies, output};
+use crate::measure::{Latencies, Outcome, output};
 use crate::systems::bare_ring::{BareRing, DATA, FLUSH, MARK, zeroed};
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
 use serde::Serialize;
-use std::error::Error;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Barrier};
@@ -92,7 +91,7 @@ struct Row {
     p99_us: f64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.logs.contains(&0) || arguments.rounds == 0 {
         return Err("--logs and --rounds: at least 1".into());
     }
@@ -120,7 +119,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 
 /// Returns the latencies of each I/O pattern, merged over `logs` threads that switch patterns in
 /// lockstep.
-fn measure(logs: usize, rounds: usize, dir: &Path) -> Result<Vec<Latencies>, Box<dyn Error>> {
+fn measure(logs: usize, rounds: usize, dir: &Path) -> Outcome<Vec<Latencies>> {
     let together = Barrier::new(logs);
     let one = |log: usize| -> Result<Vec<Latencies>, String> {
         let name = format!("quorate-bench-writes-{}-{log}.tmp", std::process::id());
@@ -175,7 +174,7 @@ struct Disk {
 }
 
 impl Disk {
-    fn open(path: &Path) -> Result<Disk, Box<dyn Error>> {
+    fn open(path: &Path) -> Outcome<Disk> {
         let ring = Ring::new(&RingConfig {
             entries: 8,
             ..RingConfig::available()
@@ -188,7 +187,7 @@ impl Disk {
         })
     }
 
-    fn commit(&mut self, way: Way) -> Result<(), Box<dyn Error>> {
+    fn commit(&mut self, way: Way) -> Outcome<()> {
         self.commits += 1;
         // Some commits share a block, as batches of some hundred bytes do.
         let data_at = self.commits / 12 * BLOCK as u64 % (FILE_BYTES / 2);

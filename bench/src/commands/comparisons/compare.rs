@@ -13,12 +13,11 @@ pub(crate) mod peers;
 mod sustained;
 
 use crate::measure::meter::{Meter, Usage};
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use clap::ValueEnum;
 use contestant::{Contestant, Systems};
 use rustix::fs::syncfs;
 use serde::Serialize;
-use std::error::Error;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -133,7 +132,7 @@ struct Cell {
 }
 
 /// Measures every system under every load and prints the results.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
         return Err("--rounds and --in-flight: at least 1".into());
     }
@@ -192,17 +191,16 @@ fn measure<'a>(
     chosen: impl Iterator<Item = &'a Contestant>,
     load: Loop,
     record_size: usize,
-) -> Result<Vec<Row>, Box<dyn Error>> {
+) -> Outcome<Vec<Row>> {
     let (clients, rate) = match load {
         Loop::Closed(clients) => (clients, None),
         Loop::Open(rate) => (OPEN_LOOP_CLIENTS, Some(rate)),
     };
     let plan = Plan {
-        clients,
         rate,
         record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
-        ..Plan::one_client(arguments.seconds)
+        ..Plan::closed(clients, arguments.seconds)
     };
     let chosen: Vec<&Contestant> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
@@ -235,12 +233,7 @@ impl Cell {
         }
     }
 
-    fn add_block(
-        &mut self,
-        arguments: &Arguments,
-        one: &Contestant,
-        plan: &Plan,
-    ) -> Result<(), Box<dyn Error>> {
+    fn add_block(&mut self, arguments: &Arguments, one: &Contestant, plan: &Plan) -> Outcome<()> {
         let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
         let before = meter.read()?;
         let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;

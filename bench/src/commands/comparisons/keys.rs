@@ -88,9 +88,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             let (name, system, call) = calls[index];
             let block = |clients| {
                 let plan = Plan {
-                    clients,
                     warm_up: duration / 4,
-                    ..Plan::one_client(seconds)
+                    ..Plan::closed(clients, seconds)
                 };
                 (system.run)(call, &plan).map_err(|error| format!("{name}: {error}"))
             };

@@ -5,14 +5,13 @@
 
 use super::compare::peers::on_volumes;
 use crate::clients::{TOPIC, load};
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::deployment::{Deployment, Load};
 use crate::systems::disks::{Choice, Volumes};
 use crate::systems::floor::{self, bandwidth};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use crate::systems::site::Site;
 use serde::Serialize;
-use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -79,7 +78,7 @@ struct Row {
 }
 
 /// Measures all systems and prints the figures.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let (peers, dir) = (&arguments.peers_dir, arguments.home.setup().parent);
     let seconds = f64::from(arguments.seconds);
     let mut rows = Vec::new();
@@ -113,7 +112,7 @@ fn measure(
     load: Load,
     seconds: f64,
     volumes: &Volumes,
-) -> Result<Option<Row>, Box<dyn Error>> {
+) -> Outcome<Option<Row>> {
     // The floor fills new files for each run. It needs no warm-up, and its counts mean nothing.
     let is_server = !matches!(system, System::Floor);
     if is_server {
@@ -168,7 +167,7 @@ fn floor(dir: &Path, site: Site) -> Deployment {
     }
 }
 
-fn quorate(arguments: &Arguments, site: &Site) -> Result<Deployment, Box<dyn Error>> {
+fn quorate(arguments: &Arguments, site: &Site) -> Outcome<Deployment> {
     let is_relayed = !site.delay.is_zero();
     let quorum = Quorum::start(&Setup {
         settings: &arguments.set,

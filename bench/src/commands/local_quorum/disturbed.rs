@@ -10,12 +10,11 @@ use crate::clients::leader::Leader;
 use crate::clients::load::{self, Commit};
 use crate::clients::reader::{self, Reader};
 use crate::measure::latency::median;
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::Serialize;
-use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -115,7 +114,7 @@ struct Figures {
 struct Rounds(Vec<[Latencies; 2]>);
 
 /// Measures each disturbance and prints the figures.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.reader_rate == 0 {
         return Err("--rounds and --reader-rate: at least 1".into());
     }
@@ -143,7 +142,7 @@ fn plan(seconds: f64, record_size: usize) -> Plan {
     }
 }
 
-fn undisturbed(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn undisturbed(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[])?;
     quorum.wait_until_quiet()?;
     let (leader, plan) = (quorum.leader()?, plan(arguments.seconds, 256));
@@ -156,14 +155,14 @@ fn undisturbed(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     Ok(rounds.figures(Disturbance::Nothing, arguments.rounds))
 }
 
-fn start(arguments: &Arguments, settings: &[String]) -> Result<Quorum, Box<dyn Error>> {
+fn start(arguments: &Arguments, settings: &[String]) -> Outcome<Quorum> {
     Quorum::start(&Setup {
         settings,
         ..arguments.home.setup()
     })
 }
 
-fn rolls(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn rolls(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[ROLL_SETTING.to_owned()])?;
     let leader = quorum.wait_until_quiet()?;
     let plan = plan(arguments.seconds, ROLL_RECORD_BYTES);
@@ -189,7 +188,7 @@ fn rolls(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     Ok(rounds.figures(Disturbance::Roll, count))
 }
 
-fn beside_reader(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn beside_reader(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[])?;
     let (leader, servers) = (quorum.leader()?, quorum.servers());
     reader::fill(&servers, TOPIC, FILL_BYTES, USUAL_BATCH)?;
@@ -209,7 +208,7 @@ fn beside_reader(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     })
 }
 
-fn catch_up(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn catch_up(arguments: &Arguments) -> Outcome<Figures> {
     let mut quorum = start(arguments, &[])?;
     let plan = plan(arguments.seconds, 256);
     let mut rounds = Rounds::default();
@@ -233,7 +232,7 @@ fn catch_up(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
 
 /// Measures commit latency before and while a new voter fetches the log. Each round uses a fresh
 /// quorum.
-fn join(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn join(arguments: &Arguments) -> Outcome<Figures> {
     let mut rounds = Rounds::default();
     for _ in 0..arguments.rounds {
         let mut quorum = Quorum::start(&Setup {
@@ -255,7 +254,7 @@ fn join(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
 
 /// Starts a quorum with a compacted log of [`STATE_KEYS`] keys, and waits for its snapshots to
 /// finish.
-fn start_compacted(arguments: &Arguments) -> Result<Quorum, Box<dyn Error>> {
+fn start_compacted(arguments: &Arguments) -> Outcome<Quorum> {
     let quorum = Quorum::start(&Setup {
         has_spare_node: true,
         ..arguments.home.setup()
@@ -268,14 +267,14 @@ fn start_compacted(arguments: &Arguments) -> Result<Quorum, Box<dyn Error>> {
     Ok(quorum)
 }
 
-fn makes_snapshot(quorum: &Quorum, id: i32) -> Result<bool, Box<dyn Error>> {
+fn makes_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
     Ok(quorum
         .metrics(id)?
         .contains("\nquorate_snapshot_making_percent "))
 }
 
 /// Blocks until no voter is creating a snapshot.
-fn wait_for_snapshots(quorum: &Quorum) -> Result<(), Box<dyn Error>> {
+fn wait_for_snapshots(quorum: &Quorum) -> Outcome<()> {
     // Sleep first, because voters check only four times a second whether a snapshot is due.
     loop {
         thread::sleep(Duration::from_millis(500));
@@ -288,7 +287,7 @@ fn wait_for_snapshots(quorum: &Quorum) -> Result<(), Box<dyn Error>> {
     }
 }
 
-fn snapshots(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn snapshots(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start_compacted(arguments)?;
     let plan = Plan {
         key: Some(b"key"),
@@ -317,7 +316,7 @@ fn snapshots(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
     Ok(rounds.figures(Disturbance::Snapshot, arguments.rounds))
 }
 
-fn load_snapshot(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
+fn load_snapshot(arguments: &Arguments) -> Outcome<Figures> {
     let mut rounds = Rounds::default();
     let key: Option<&'static [u8]> = Some(b"key");
     for _ in 0..arguments.rounds {
@@ -345,13 +344,9 @@ fn load_snapshot(arguments: &Arguments) -> Result<Figures, Box<dyn Error>> {
 }
 
 /// Adds the spare node as a voter, and returns the latencies of the commits made in the meantime.
-fn load_until_added(
-    quorum: &Quorum,
-    leader: &Leader,
-    plan: &Plan,
-) -> Result<Latencies, Box<dyn Error>> {
+fn load_until_added(quorum: &Quorum, leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
     let (mut disturbed, end) = (Latencies::new(), Instant::now() + JOINS_WITHIN);
-    thread::scope(|scope| -> Result<(), Box<dyn Error>> {
+    thread::scope(|scope| -> Outcome<()> {
         let added = scope.spawn(|| {
             quorum
                 .add_spare_node(end)
@@ -371,7 +366,7 @@ fn commits_until_caught_up(
     leader: &Leader,
     follower: i32,
     plan: &Plan,
-) -> Result<Vec<Commit>, Box<dyn Error>> {
+) -> Outcome<Vec<Commit>> {
     let end = Instant::now() + plan.warm_up + plan.duration;
     thread::scope(|scope| {
         let whole = scope.spawn(|| {

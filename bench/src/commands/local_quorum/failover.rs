@@ -11,12 +11,11 @@ use crate::clients::key_calls::connect;
 use crate::clients::load::batch;
 use crate::clients::writers::Writers;
 use crate::commands::comparisons::compare::peers;
-use crate::measure::{Latencies, output};
+use crate::measure::{Latencies, Outcome, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
 use serde::Serialize;
-use std::error::Error;
 use std::time::{Duration, Instant};
 
 /// Size of a record's value.
@@ -86,7 +85,7 @@ struct Figures {
 }
 
 /// Measures each fault and prints the figures.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 {
         return Err("--rounds: at least 1".into());
     }
@@ -99,7 +98,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     output::finish(arguments.json, &all)
 }
 
-fn measure(arguments: &Arguments, fault: Fault) -> Result<Latencies, Box<dyn Error>> {
+fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
     let mut latencies = Latencies::new();
     for round in 1..=arguments.rounds {
         // Use relays only for partitions, because a relay would accept connections for a dead
@@ -129,7 +128,7 @@ fn measure(arguments: &Arguments, fault: Fault) -> Result<Latencies, Box<dyn Err
     Ok(latencies)
 }
 
-fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Result<Instant, Box<dyn Error>> {
+fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Instant> {
     let start = Instant::now();
     match fault {
         Fault::Kill => quorum.signal(leader, Signal::KILL)?,
@@ -141,11 +140,7 @@ fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Result<Instant, Box<
     Ok(start)
 }
 
-fn at_each_voter(
-    quorum: &mut Quorum,
-    leader: i32,
-    fault: Fault,
-) -> Result<Duration, Box<dyn Error>> {
+fn at_each_voter(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Duration> {
     let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
     writers.wait_for_commit_of(leader)?;
     let mut start = cause(quorum, leader, fault)?;
@@ -162,7 +157,7 @@ fn by_client(
     quorum: &mut Quorum,
     leader: i32,
     fault: Fault,
-) -> Result<Duration, Box<dyn Error>> {
+) -> Outcome<Duration> {
     if matches!(fault, Fault::Term | Fault::Transfer) {
         return Err("this --client needs --fault with kill, stop or partition".into());
     }
@@ -174,7 +169,7 @@ fn by_client(
     Ok(start.elapsed())
 }
 
-fn own_client(quorum: &Quorum) -> Result<CommitOne, Box<dyn Error>> {
+fn own_client(quorum: &Quorum) -> Outcome<CommitOne> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;

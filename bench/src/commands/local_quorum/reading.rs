@@ -13,13 +13,12 @@ use crate::clients::leader::Leader;
 use crate::clients::reader::fill;
 use crate::clients::{TOPIC, load};
 use crate::measure::latency::median;
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
 use serde::Serialize;
-use std::error::Error;
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -64,7 +63,7 @@ struct Row {
     p98_ratio: f64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // As in production, the thread that reads may use another CPU than the raft thread.
     let quorum = Quorum::start(&Setup {
         is_unpinned: true,
@@ -144,11 +143,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 fn beside_commits(
     leader: &Leader,
     read: impl FnOnce() -> io::Result<f64> + Send,
-) -> Result<(f64, Latencies, Latencies), Box<dyn Error>> {
+) -> Outcome<(f64, Latencies, Latencies)> {
     let (mut quiet, mut beside) = (Latencies::new(), Latencies::new());
     let mut measure_quiet = || (0..8).try_for_each(|_| commit(leader, &mut quiet));
     measure_quiet()?;
-    let speed = thread::scope(|scope| -> Result<f64, Box<dyn Error>> {
+    let speed = thread::scope(|scope| -> Outcome<f64> {
         let reading = scope.spawn(|| {
             // In production, the consumer has a machine of its own.
             run_only_when_idle();
@@ -164,7 +163,7 @@ fn beside_commits(
 }
 
 /// Records commit latencies for 250 ms, after a short warm-up that excludes connection setup.
-fn commit(leader: &Leader, latencies: &mut Latencies) -> Result<(), Box<dyn Error>> {
+fn commit(leader: &Leader, latencies: &mut Latencies) -> Outcome<()> {
     let plan = Plan {
         warm_up: Duration::from_millis(2),
         ..Plan::one_client(0.25)

@@ -5,14 +5,13 @@ use crate::clients::consumer::Consumer;
 use crate::clients::reader::{fill, fill_keys};
 use crate::clients::{TOPIC, load};
 use crate::measure::meter::{cpu_s, number_after};
-use crate::measure::{Plan, output};
+use crate::measure::{Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments};
 use clap::ValueEnum;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::Serialize;
-use std::error::Error;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
@@ -77,7 +76,7 @@ struct Row {
     p99_us: f64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut files = getrlimit(Resource::Nofile);
     files.current = files.maximum;
     setrlimit(Resource::Nofile, files)?;
@@ -100,12 +99,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     output::finish(arguments.json, &rows)
 }
 
-fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn Error>> {
+fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
     let (mut setup, mut settings) = (arguments.home.setup(), Vec::new());
-    let mut plan = Plan {
-        warm_up: Duration::ZERO,
-        ..Plan::one_client(arguments.seconds)
-    };
+    let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {
         Work::Connections | Work::Consumers => {
             settings.push("quorate.connections.max=11000".to_owned())
@@ -143,7 +139,7 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn 
     };
     let (_idle, consumers) = (connect(Work::Connections)?, connect(Work::Consumers)?);
     let stop = AtomicBool::new(false);
-    let timed = || -> Result<Row, Box<dyn Error>> {
+    let timed = || -> Outcome<Row> {
         let before = cpu_s(&process)?;
         let latencies = load::run(&leader, &plan)?;
         let status = fs::read_to_string(format!("/proc/{process}/status"))?;
@@ -166,7 +162,7 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Result<Row, Box<dyn 
 }
 
 /// Appends the keys, and waits until the only voter has a snapshot of them.
-fn make_snapshot(quorum: &Quorum, keys: u32) -> Result<(), Box<dyn Error>> {
+fn make_snapshot(quorum: &Quorum, keys: u32) -> Outcome<()> {
     fill_keys(&quorum.servers(), TOPIC, 0..keys.into())?;
     quorum.change(&["upgrade"])?;
     quorum.change(&["policy", "--set", "cleanup.policy=compact"])?;

@@ -4,7 +4,7 @@
 use crate::clients::leader::Leader;
 use crate::clients::{TOPIC, load, reader};
 use crate::measure::latency::median;
-use crate::measure::{Plan, output};
+use crate::measure::{Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions};
@@ -13,7 +13,6 @@ use quorate_raft::Offset;
 use quorate_security::ClientSecurity;
 use quorate_wire::ListenerKind;
 use serde::Serialize;
-use std::error::Error;
 use std::time::Instant;
 
 /// The number of commits in flight when measuring throughput.
@@ -57,30 +56,27 @@ struct Listener {
 }
 
 impl Listener {
-    fn new(leader: Leader) -> Result<Self, Box<dyn Error>> {
+    fn new(leader: Leader) -> Outcome<Self> {
         let (host, port) = leader.address.rsplit_once(':').ok_or("no port")?;
         let server = (host.to_owned(), port.parse()?);
         Ok(Self { leader, server })
     }
 
     fn plan(clients: usize, seconds: f64) -> Plan {
-        Plan {
-            clients,
-            ..Plan::one_client(seconds)
-        }
+        Plan::closed(clients, seconds)
     }
 
-    fn latency_us(&self, seconds: f64) -> Result<f64, Box<dyn Error>> {
+    fn latency_us(&self, seconds: f64) -> Outcome<f64> {
         let latencies = load::run(&self.leader, &Self::plan(1, seconds))?;
         Ok(latencies.quantile_us(0.5))
     }
 
-    fn commits_per_s(&self, seconds: f64) -> Result<f64, Box<dyn Error>> {
+    fn commits_per_s(&self, seconds: f64) -> Outcome<f64> {
         let latencies = load::run(&self.leader, &Self::plan(CLIENTS, seconds))?;
         Ok(latencies.count() as f64 / seconds)
     }
 
-    fn read_mb_per_s(&self, seconds: f64) -> Result<f64, Box<dyn Error>> {
+    fn read_mb_per_s(&self, seconds: f64) -> Outcome<f64> {
         let security = self.leader.security.clone();
         Ok(client::run(read(&self.server, security, seconds))??)
     }
@@ -110,9 +106,9 @@ async fn read(
     Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
 }
 
-type Measure = fn(&Listener, f64) -> Result<f64, Box<dyn Error>>;
+type Measure = fn(&Listener, f64) -> Outcome<f64>;
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(&Setup {
         is_encrypted: true,
         ..arguments.home.setup()

@@ -8,10 +8,9 @@
 //! is measured too, to show the relays' own overhead.
 
 use crate::clients::load;
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use serde::Serialize;
-use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -84,7 +83,7 @@ struct Row {
 }
 
 /// Measures all settings and prints the figures.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.clients.contains(&0) {
         return Err("--rounds and --clients: at least 1".into());
     }
@@ -124,11 +123,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 }
 
 impl Trial {
-    fn start(
-        arguments: &Arguments,
-        setting: &str,
-        is_relayed: bool,
-    ) -> Result<Trial, Box<dyn Error>> {
+    fn start(arguments: &Arguments, setting: &str, is_relayed: bool) -> Outcome<Trial> {
         let settings = setting.split(',').filter(|one| one.contains('='));
         let settings: Vec<String> = settings.map(str::to_owned).collect();
         let setup = arguments.home.setup();
@@ -151,7 +146,7 @@ impl Trial {
         })
     }
 
-    fn run(&self, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+    fn run(&self, plan: &Plan) -> Outcome<Latencies> {
         let run = load::run(&self.quorum.leader()?, plan);
         run.map_err(|error| format!("{}: {error}", self.setting).into())
     }
@@ -163,13 +158,12 @@ fn measure(
     trials: &[&Trial],
     delay_ms: Option<f64>,
     rows: &mut Vec<Row>,
-) -> Result<(), Box<dyn Error>> {
+) -> Outcome<()> {
     let plan = |clients, rate| Plan {
-        clients,
         rate,
         record_size: arguments.record_size,
         warm_up: Duration::from_secs_f64(arguments.seconds.min(0.8) / 4.0),
-        ..Plan::one_client(arguments.seconds)
+        ..Plan::closed(clients, arguments.seconds)
     };
     let mut plans: Vec<Plan> = (arguments.clients.iter())
         .map(|&clients| plan(clients, None))
@@ -197,7 +191,7 @@ fn measure(
 }
 
 /// Runs `plan` on each trial in every round, and returns one result row per trial.
-fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Result<Vec<Row>, Box<dyn Error>> {
+fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Outcome<Vec<Row>> {
     let mut blocks: Vec<Vec<Latencies>> = trials.iter().map(|_| Vec::new()).collect();
     for round in 0..rounds {
         eprintln!("round {} of {rounds}", round + 1);
@@ -282,10 +276,7 @@ mod tests {
 
     #[test]
     fn ratios_are_taken_within_rounds() {
-        let plan = Plan {
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(1.0)
-        };
+        let plan = Plan::one_client(1.0).without_warm_up();
         // The machine was slow in the second round, for both.
         let defaults = [block(100), block(1000), block(100)];
         let own = [block(200), block(2000), block(400)];

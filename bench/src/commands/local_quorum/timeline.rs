@@ -6,10 +6,10 @@
 //! is the outage that clients saw.
 
 use crate::clients::writers::{Commit, Writers};
+use crate::measure::Outcome;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use rustix::process::Signal;
 use serde::Serialize;
-use std::error::Error;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -51,7 +51,7 @@ struct Event {
 }
 
 /// Runs the scenario and prints its timeline.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let settings = [SETTING.to_owned()];
     let mut quorum = Quorum::start(&Setup {
         settings: &settings,

@@ -18,12 +18,11 @@ mod tests;
 use crate::clients::library;
 use crate::measure::latency::HistogramLog;
 use crate::measure::plan::CONNECTIONS_MAX;
-use crate::measure::{Latencies, Plan, output};
+use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::floor::bandwidth;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::Site;
 use serde::Serialize;
-use std::error::Error;
 use std::path::PathBuf;
 use std::time::Duration;
 use target::Target;
@@ -108,7 +107,7 @@ struct Figures {
 }
 
 /// Runs the benchmark for each number of clients and prints the results.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.clients.contains(&0) {
         return Err("--clients: at least 1".into());
     }
@@ -180,10 +179,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 /// Runs the plans one after another and prints the results.
 pub(crate) fn measure_all(
     target: &str,
-    mut run: impl FnMut(&Plan) -> Result<Latencies, Box<dyn Error>>,
+    mut run: impl FnMut(&Plan) -> Outcome<Latencies>,
     plans: impl Iterator<Item = Plan>,
     json: bool,
-) -> Result<(), Box<dyn Error>> {
+) -> Outcome<()> {
     output::print_line(json, format_args!("Measuring {target}"));
     let mut all = Vec::new();
     for plan in plans {

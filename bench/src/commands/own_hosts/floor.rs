@@ -1,13 +1,12 @@
 //! The `floor` benchmark, which tries several I/O and CPU configurations of the floor, and reports
 //! the one with the lowest latency.
 
-use crate::measure::Latencies;
+use crate::measure::{Latencies, Outcome};
 use crate::systems::floor::way::{self, Way};
 use crate::systems::floor::{Engine, bound, measure};
 use crate::systems::site::Site;
 use clap::value_parser;
 use serde::Serialize;
-use std::error::Error;
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -51,7 +50,7 @@ struct Report<'a> {
 }
 
 /// Measures every selected configuration and prints the fastest.
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let cpus = std::thread::available_parallelism()?.get();
     let mut tried = Vec::new();
     for way in way::all(cpus) {

@@ -345,10 +345,7 @@ impl Session<'_> {
             let is_done = AtomicBool::new(false);
             let stacks = thread::scope(|scope| {
                 let generator = scope.spawn(|| {
-                    let plan = Plan {
-                        clients: FLAME_CLIENTS,
-                        ..Plan::one_client(0.7)
-                    };
+                    let plan = Plan::closed(FLAME_CLIENTS, 0.7);
                     while !is_done.load(Ordering::Relaxed) {
                         load::run(&leader, &plan).map_err(|error| error.to_string())?;
                     }

@@ -4,7 +4,7 @@
 use crate::clients::load;
 use crate::measure::latency::HistogramLog;
 use crate::measure::meter::resident_mib;
-use crate::measure::sweep::{OPEN_LOOP_CLIENTS, parse_seconds};
+use crate::measure::sweep::parse_seconds;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::default_quorum::DefaultQuorum;
 use crate::systems::quorate::QuorumArguments;
@@ -58,10 +58,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = DefaultQuorum::start(&arguments.home.setup())?;
     quorum.retain(arguments.retention)?;
     let plan = Plan {
-        clients: OPEN_LOOP_CLIENTS,
         connections: 1,
-        rate: Some(arguments.rate.into()),
-        ..Plan::one_client(arguments.seconds)
+        ..Plan::open(arguments.rate.into(), arguments.seconds)
     };
     let length = plan.duration / arguments.intervals;
     let (finished, intervals) = channel();

@@ -14,6 +14,7 @@ mod raw;
 mod rolls;
 mod shape;
 
+use crate::measure::Outcome;
 use overlap::Overlap;
 use pairs::Comparison;
 use quorate_ring::pin_to_cpu;
@@ -21,7 +22,6 @@ use quorate_storage::disk_io::FlushMethod;
 use rolls::Rolls;
 use serde::Serialize;
 use shape::Shape;
-use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -91,7 +91,7 @@ struct Report {
     overlap: Vec<Overlap>,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if let Some(cpu) = arguments.cpu {
         pin_to_cpu(cpu)?;
     }
@@ -155,7 +155,7 @@ fn print(report: &Report) {
 struct Scratch(PathBuf);
 
 impl Scratch {
-    fn below(dir: &Path) -> Result<Self, Box<dyn Error>> {
+    fn below(dir: &Path) -> Outcome<Self> {
         let path = dir.join(format!("quorate-bench-log-{}.tmp", std::process::id()));
         fs::create_dir(&path).map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Self(path))

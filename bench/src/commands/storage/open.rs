@@ -7,7 +7,7 @@
 
 use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
-use crate::measure::output;
+use crate::measure::{Outcome, output};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};
 use quorate_raft::{Epoch, Offset};
@@ -15,7 +15,6 @@ use quorate_ring::AlignedBuf;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{Disk, DiskFile, FileDisk, LogConfig, OpenMode};
 use serde::Serialize;
-use std::error::Error;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -64,7 +63,7 @@ struct Row {
     scan_ratio_to_raw: f64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 {
         return Err("--rounds: at least 1".into());
     }
@@ -97,7 +96,7 @@ fn print_row(row: &Row) {
     );
 }
 
-fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Result<Row, Box<dyn Error>> {
+fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
     let config = LogConfig {
         segment_bytes: arguments.segment_mib * MIB,
         ..LogConfig::new(dir.to_path_buf(), [7; 16])
@@ -147,7 +146,7 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Result<Row, Box<dyn
 }
 
 /// Fills the log with batches of one record each and closes it.
-fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Result<(), Box<dyn Error>> {
+fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Outcome<()> {
     let value: Vec<u8> = (0..batch_bytes).map(|at| (at * 31 % 251) as u8).collect();
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     builder.push(NewRecord::value(0, &value));
@@ -165,7 +164,7 @@ fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Result<(), Box<dyn
 }
 
 /// Reads all segments with direct I/O on one thread, and returns the elapsed seconds.
-fn read_all(dir: &Path) -> Result<f64, Box<dyn Error>> {
+fn read_all(dir: &Path) -> Outcome<f64> {
     let mut buf = AlignedBuf::zeroed(READ_BYTES);
     let started = Instant::now();
     for name in FileDisk.list(dir)? {
@@ -185,7 +184,7 @@ fn read_all(dir: &Path) -> Result<f64, Box<dyn Error>> {
     Ok(started.elapsed().as_secs_f64())
 }
 
-fn resident_bytes() -> Result<i64, Box<dyn Error>> {
+fn resident_bytes() -> Outcome<i64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));

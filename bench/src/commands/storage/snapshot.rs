@@ -5,14 +5,13 @@
 
 use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
-use crate::measure::output;
+use crate::measure::{Outcome, output};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{FileDisk, LogConfig, ProducerLimits, SnapshotPlan, open_log};
 use serde::Serialize;
-use std::error::Error;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -56,7 +55,7 @@ struct Row {
     memory_bytes: u64,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 {
         return Err("--rounds: at least 1".into());
     }
@@ -86,7 +85,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
     output::finish(arguments.json, &rows)
 }
 
-fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Result<Row, Box<dyn Error>> {
+fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
     let config = LogConfig::new(dir.to_path_buf(), [7; 16]);
     eprintln!("writing {keys} keys to {}", dir.display());
     write(&config, keys, arguments.value_bytes)?;
@@ -130,7 +129,7 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Result<Row, Box<dyn 
 }
 
 /// Fills the log with a record for each key, and closes it.
-fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Result<(), Box<dyn Error>> {
+fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Outcome<()> {
     let mut log = LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel)?;
     let value = vec![b'v'; value_bytes];
     for first in (0..keys).step_by(RECORDS_IN_BATCH as usize) {
@@ -155,7 +154,7 @@ fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Result<(), Box<dy
 
 /// Writes `bytes` bytes sequentially and fsyncs them, as a snapshot does. Returns the elapsed
 /// seconds.
-fn write_plainly(path: &Path, bytes: u64) -> Result<f64, Box<dyn Error>> {
+fn write_plainly(path: &Path, bytes: u64) -> Outcome<f64> {
     let block = vec![b'p'; WRITE_BYTES];
     let started = Instant::now();
     let mut file = File::create(path)?;
@@ -172,11 +171,11 @@ fn write_plainly(path: &Path, bytes: u64) -> Result<f64, Box<dyn Error>> {
 }
 
 /// Resets the kernel's record of this process's peak resident memory (`VmHWM`).
-fn reset_peak_memory() -> Result<(), Box<dyn Error>> {
+fn reset_peak_memory() -> Outcome<()> {
     Ok(fs::write("/proc/self/clear_refs", "5")?)
 }
 
-fn memory(what: &str) -> Result<u64, Box<dyn Error>> {
+fn memory(what: &str) -> Outcome<u64> {
     let status = fs::read_to_string("/proc/self/status")?;
     let line = status.lines().find_map(|line| line.strip_prefix(what));
     let kib = line.and_then(|line| line.trim().strip_suffix(" kB"));

@@ -2,11 +2,10 @@
 
 use crate::clients::{TOPIC, reader};
 use crate::measure::latency::median;
-use crate::measure::output;
+use crate::measure::{Outcome, output};
 use crate::systems::quorate::QuorumArguments;
 use quorate_testbed::Voters;
 use serde::Serialize;
-use std::error::Error;
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -38,7 +37,7 @@ struct Row {
     is_cold: bool,
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let setup = arguments.home.setup();
     let mut voter = Voters::of(1);
     if let Some(program) = setup.program {
@@ -83,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Box<dyn Error>> {
 }
 
 /// Creates a directory under `parent` that is unique to this process.
-fn tempfile_in(parent: &std::path::Path) -> Result<std::path::PathBuf, Box<dyn Error>> {
+fn tempfile_in(parent: &std::path::Path) -> Outcome<std::path::PathBuf> {
     let name = format!("quorate-bench-start-{}", std::process::id());
     let directory = std::path::absolute(parent)?.join(name);
     fs::create_dir_all(&directory)?;

@@ -1,10 +1,9 @@
 //! The report sections for the `costs`, `scale` and `reading` benchmarks.
 
 use super::{Figures, Part, with};
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use crate::report::{Report, list, number};
 use serde_json::Value;
-use std::error::Error;
 
 const COUNTS: &str = "
 ## Counts for one commit
@@ -51,7 +50,7 @@ at half of the disk's speed and sends them through a socket.
 A plain reader gives the speed of the disk. \"direct\" is a reader with O_DIRECT and huge pages.
 The quiet commits are those around the read. All figures are medians of the rounds.\n\n";
 
-pub(super) fn measure(report: &Report<'_>) -> Result<Vec<Value>, Box<dyn Error>> {
+pub(super) fn measure(report: &Report<'_>) -> Outcome<Vec<Value>> {
     let mut rows = Vec::new();
     for (what, arguments) in SET_UPS {
         let measured = report.measure(&[&["costs", "--seconds", "2"], arguments].concat())?;

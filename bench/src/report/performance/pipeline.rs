@@ -1,10 +1,9 @@
 //! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
 
 use crate::measure::plot::{self, Labels, Series, distinct};
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use crate::report::{Report, number};
 use serde_json::Value;
-use std::error::Error;
 use std::fmt::Write as _;
 
 /// The setting that allows only one outstanding Fetch, as in Kafka.
@@ -18,7 +17,7 @@ const OTHERS: [(&str, &str); 3] = [
     ("control", "control"),
 ];
 
-pub(super) fn measure(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+pub(super) fn measure(report: &Report<'_>) -> Outcome<Value> {
     let mut arguments = vec!["settings", "--clients", "1", "--load", "0.02,0.1,0.3,0.6"];
     arguments.extend(["--delay-ms", report.either("0.1,0.5,2.5,10", "0.5")]);
     arguments.extend(["--rounds", report.either("5", "1"), "--seconds", "0.4"]);
@@ -82,7 +81,7 @@ impl Distance<'_> {
 }
 
 /// Draws the plots and returns the page.
-pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Outcome<String> {
     let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
     let mut sections = String::new();
     let defaults = rows.iter().filter(|row| row["setting"] == "defaults");

@@ -4,10 +4,9 @@ use super::{Figures, Part, Written, compared, costs, loops};
 use crate::measure::latency::median;
 use crate::measure::names::QUORATE;
 use crate::measure::plot::{self, Labels, distinct};
-use crate::measure::table;
+use crate::measure::{Outcome, table};
 use crate::report::{Report, number, words};
 use serde_json::Value;
-use std::error::Error;
 use std::fmt::Write as _;
 
 const INTRODUCTION: &str = "\
@@ -48,7 +47,7 @@ Each row changes one setting. Ratios compare p50 and p99 with the defaults, and 
 clearly further from 1. Split loops and client loops share one CPU here.\n\n";
 
 /// Draws the plots and returns the page.
-pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Outcome<String> {
     let mut text = INTRODUCTION.to_owned();
     let out = &mut text;
     floor(out, figures.of(Part::Floor));

@@ -2,10 +2,9 @@
 
 use super::{Figures, Part};
 use crate::measure::names::{ETCD, FLOOR, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE};
-use crate::measure::{plot, table};
+use crate::measure::{Outcome, plot, table};
 use crate::report::{Report, number, words};
 use serde_json::Value;
-use std::error::Error;
 
 /// The columns of the CSV files for the `volumes` and `batches` parts.
 pub(super) const COLUMNS: &[&str] = &[
@@ -44,7 +43,7 @@ const SHOWN: [(&str, &str, &str, usize); 7] = [
 /// The indexes of the [`SHOWN`] columns that appear in the bar chart.
 const DRAWN: [usize; 3] = [0, 3, 4];
 
-fn measure(report: &Report<'_>, more: &[&str]) -> Result<Value, Box<dyn Error>> {
+fn measure(report: &Report<'_>, more: &[&str]) -> Outcome<Value> {
     let peers = report.arguments.peers_dir.to_string_lossy();
     let seconds = report.either("10", "1");
     report.measure(
@@ -56,13 +55,13 @@ fn measure(report: &Report<'_>, more: &[&str]) -> Result<Value, Box<dyn Error>> 
     )
 }
 
-pub(super) fn measure_modelled(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+pub(super) fn measure_modelled(report: &Report<'_>) -> Outcome<Value> {
     let loads = "--loads=lone,small,large,batched";
     measure(report, &["--systems", &KEYS.join(","), loads])
 }
 
 /// Measures librdkafka's default batching with all nodes on the local disk.
-pub(super) fn measure_batches(report: &Report<'_>) -> Result<Value, Box<dyn Error>> {
+pub(super) fn measure_batches(report: &Report<'_>) -> Outcome<Value> {
     let dirs = format!("--volume={0},{0},{0}", report.arguments.dir.display());
     let systems = "--systems=kafka,kafka-unflushed,quorate";
     measure(
@@ -76,7 +75,7 @@ fn row_of<'a>(rows: &'a [Value], system: &str, load: &str) -> &'a Value {
     rows.iter().find(is_it).unwrap_or(&Value::Null)
 }
 
-pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Result<String, Box<dyn Error>> {
+pub(super) fn write(report: &Report<'_>, figures: &Figures) -> Outcome<String> {
     Ok(format!(
         include_str!("volumes.txt"),
         volumes = modelled(report, figures.of(Part::Volumes))?,
@@ -102,7 +101,7 @@ fn large_records(rows: &[Value]) -> String {
 }
 
 /// Draws the picture and returns the table.
-fn modelled(report: &Report<'_>, rows: &[Value]) -> Result<String, Box<dyn Error>> {
+fn modelled(report: &Report<'_>, rows: &[Value]) -> Outcome<String> {
     let mut text = table::header(&[&["system"], &SHOWN.map(|shown| shown.0)[..]].concat());
     for (name, system) in NAMES.iter().zip(KEYS) {
         let cells =

@@ -1,5 +1,6 @@
 //! A server that immediately acknowledges each Produce request with the next offset.
 
+use crate::measure::Outcome;
 use quorate_net::connection::{Connection, Limits};
 use quorate_raft::{ErrorCode, Offset};
 use quorate_ring::{Completion, CompletionKind, Ring, RingConfig, Wait};
@@ -8,7 +9,6 @@ use quorate_wire::produce::{
     ProducePartitionResponse, ProduceRequest, ProduceResponse, ProduceTopicResponse,
 };
 use quorate_wire::{ApiRequest, ListenerKind};
-use std::error::Error;
 use std::net::{TcpListener, TcpStream};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
@@ -32,7 +32,7 @@ struct Server {
 }
 
 /// Prints the listening address, then serves requests until the process is killed.
-pub(crate) fn serve() -> Result<(), Box<dyn Error>> {
+pub(crate) fn serve() -> Outcome<()> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     println!("{}", listener.local_addr()?);
     let mut server = Server {
@@ -51,7 +51,7 @@ pub(crate) fn serve() -> Result<(), Box<dyn Error>> {
 }
 
 impl Server {
-    fn on_completion(&mut self, done: Completion) -> Result<(), Box<dyn Error>> {
+    fn on_completion(&mut self, done: Completion) -> Outcome<()> {
         let index = done.user as usize;
         match done.kind {
             CompletionKind::Accepted { socket } => self.accept(socket)?,
@@ -78,7 +78,7 @@ impl Server {
         Ok(())
     }
 
-    fn accept(&mut self, socket: OwnedFd) -> Result<(), Box<dyn Error>> {
+    fn accept(&mut self, socket: OwnedFd) -> Outcome<()> {
         let stream = TcpStream::from(socket);
         stream.set_nodelay(true)?;
         let socket = Arc::new(OwnedFd::from(stream));
@@ -93,7 +93,7 @@ impl Server {
         Ok(())
     }
 
-    fn answer(&mut self, index: usize) -> Result<(), Box<dyn Error>> {
+    fn answer(&mut self, index: usize) -> Outcome<()> {
         let connection = &mut self.clients[index].connection;
         while let Some(inbound) = connection.next_request()? {
             let response = match inbound.request {

@@ -5,12 +5,11 @@
 //! the files are overwritten cyclically. A batch counts as committed once it is durable in two
 //! files.
 
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::bare_ring::zeroed;
 use crate::systems::site::Site;
 use quorate_ring::AlignedBuf;
 use std::collections::VecDeque;
-use std::error::Error;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
@@ -28,10 +27,10 @@ const QUEUE: usize = 8;
 type Batch = Arc<AlignedBuf>;
 
 /// Measures the baseline with a closed-loop load, writing to `dir` or to the volumes of `site`.
-pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let (done, flushes) = channel();
     let size = plan.record_size;
-    let disk = |node: usize| -> Result<_, Box<dyn Error>> {
+    let disk = |node: usize| -> Outcome<_> {
         let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
         let (file, done, mut at) = (
             zeroed(&site.dir(node, dir).join(name), FILE_BYTES)?,

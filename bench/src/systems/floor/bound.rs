@@ -3,8 +3,7 @@
 //! valid baseline. `hosts` uses the same two measurements to compare its hosts.
 
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
-use crate::measure::Latencies;
-use std::error::Error;
+use crate::measure::{Latencies, Outcome};
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
@@ -20,7 +19,7 @@ const WRITERS: usize = 3;
 const MARGIN: f64 = 1.15;
 
 /// Measures the highest plausible baseline latency for this machine, in microseconds.
-pub(crate) fn measure_us(dir: &Path) -> Result<f64, Box<dyn Error>> {
+pub(crate) fn measure_us(dir: &Path) -> Outcome<f64> {
     let flush = flushes(dir, WRITERS)?.quantile_us(0.5);
     let echo = start_echo(([127, 0, 0, 1], 0).into())?;
     let round_trip = round_trips(TcpStream::connect(echo)?)?.quantile_us(0.5);
@@ -28,7 +27,7 @@ pub(crate) fn measure_us(dir: &Path) -> Result<f64, Box<dyn Error>> {
 }
 
 /// Measures the latency of writing and flushing one block, with a file for each of the writers.
-pub(crate) fn flushes(dir: &Path, writers: usize) -> Result<Latencies, Box<dyn Error>> {
+pub(crate) fn flushes(dir: &Path, writers: usize) -> Outcome<Latencies> {
     let files = (0..writers).map(|_| disk::prepare(dir));
     let files = files.collect::<Result<Vec<_>, _>>()?;
     let write = |file: &std::fs::File| {

@@ -2,9 +2,7 @@
 
 use super::way::Way;
 use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, pipelined};
-use crate::measure::sweep::OPEN_LOOP_CLIENTS;
-use crate::measure::{Latencies, Plan};
-use std::error::Error;
+use crate::measure::{Latencies, Outcome, Plan};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
@@ -16,7 +14,7 @@ pub(crate) fn measure(
     way: &Way,
     duration: Duration,
     rate: Option<u32>,
-) -> Result<Latencies, Box<dyn Error>> {
+) -> Outcome<Latencies> {
     let way = *way;
     // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
     let client = thread::spawn(move || commit_for(address, &way, duration, rate));
@@ -38,10 +36,8 @@ fn commit_for(
     stream.set_read_timeout(Some(TIMEOUT))?;
     if let Some(rate) = rate {
         let plan = Plan {
-            clients: OPEN_LOOP_CLIENTS,
-            rate: Some(rate.into()),
             warm_up: WARM_UP,
-            ..Plan::one_client(duration.as_secs_f64())
+            ..Plan::open(rate.into(), duration.as_secs_f64())
         };
         return pipelined::run(stream, &plan).map_err(|error| io::Error::other(error.to_string()));
     }

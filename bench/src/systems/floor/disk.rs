@@ -1,8 +1,8 @@
 //! The file that a `floor` member writes. It is zero-filled like a log segment, so that flushes
 //! allocate no blocks.
 
+use crate::measure::Outcome;
 use quorate_ring::AlignedBuf;
-use std::error::Error;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
@@ -16,7 +16,7 @@ const BLOCKS: u64 = 4096;
 pub(super) const FILE_BYTES: u64 = BLOCKS * BLOCK_BYTES as u64;
 
 /// Opens an unnamed file in `dir` for direct I/O, filled with zeros and flushed.
-pub(crate) fn prepare(dir: &Path) -> Result<File, Box<dyn Error>> {
+pub(crate) fn prepare(dir: &Path) -> Outcome<File> {
     let file = fill(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     Ok(file)
 }

@@ -5,8 +5,8 @@
 
 use super::quorum::Quorum;
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
+use crate::measure::Outcome;
 use rustix::event::{PollFd, PollFlags, poll};
-use std::error::Error;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
@@ -44,7 +44,7 @@ pub(crate) fn connect(listen: SocketAddr, followers: &[SocketAddr]) -> io::Resul
 }
 
 /// Serves frames until the upstream connection closes, which is returned as an I/O error.
-pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Result<(), Box<dyn Error>> {
+pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Outcome<()> {
     let file = disk::prepare(dir)?;
     let mut upstream = sockets.accept()?;
     let mut followers = sockets.followers;
@@ -67,7 +67,7 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path) -> Result<(), Box<dyn Error>> 
 }
 
 /// Waits for responses and takes one from each follower that has sent any.
-fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Result<(), Box<dyn Error>> {
+fn read_answers(followers: &mut [TcpStream], quorum: &mut Quorum) -> Outcome<()> {
     let mut polled: Vec<_> = followers
         .iter()
         .map(|stream| PollFd::new(stream, PollFlags::IN))

@@ -4,8 +4,8 @@
 use super::member_blocking::Sockets;
 use super::quorum::Quorum;
 use super::{FRAME_BYTES, RESPONSE_BYTES, disk};
+use crate::measure::Outcome;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
-use std::error::Error;
 use std::io;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -47,7 +47,7 @@ struct Member {
 }
 
 /// Serves until the upstream closes.
-pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Result<(), Box<dyn Error>> {
+pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
     let ring = Ring::new(&RingConfig {
         entries: 32,
         ..RingConfig::available()
@@ -79,7 +79,7 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Result<(), Box<
 }
 
 impl Member {
-    fn run(&mut self, spin: bool) -> Result<(), Box<dyn Error>> {
+    fn run(&mut self, spin: bool) -> Outcome<()> {
         for peer in 0..self.peers.len() {
             self.receive(peer, Vec::with_capacity(RECEIVE_BYTES));
         }

@@ -6,8 +6,8 @@ use crate::clients::consumer::Consumer;
 use crate::clients::load::batch;
 use crate::clients::session::Session;
 use crate::clients::writers::{committed, open};
+use crate::measure::Outcome;
 use crate::systems::quorate::Quorum;
-use std::error::Error;
 use std::net::TcpStream;
 use std::thread;
 use std::time::Instant;
@@ -22,7 +22,7 @@ pub(super) struct Load {
 }
 
 impl Load {
-    pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Result<Self, Box<dyn Error>> {
+    pub(super) fn new(quorum: &Quorum, arguments: &Arguments) -> Outcome<Self> {
         let leader = quorum.leader()?;
         let mut session = Session::new(&leader.topic, batch(256)?.into());
         let consumers =
@@ -39,17 +39,17 @@ impl Load {
     }
 
     /// Runs the load for the configured duration and returns the number of commits.
-    pub(super) fn run(&mut self) -> Result<f64, Box<dyn Error>> {
+    pub(super) fn run(&mut self) -> Outcome<f64> {
         self.run_with_pauses(0)
     }
 
     /// Like [`Self::run`], at about a fifth of the rate.
-    pub(super) fn run_slowly(&mut self) -> Result<f64, Box<dyn Error>> {
+    pub(super) fn run_slowly(&mut self) -> Outcome<f64> {
         self.run_with_pauses(4)
     }
 
     /// Pauses after each commit for `factor` times as long as the commit took.
-    fn run_with_pauses(&mut self, factor: u32) -> Result<f64, Box<dyn Error>> {
+    fn run_with_pauses(&mut self, factor: u32) -> Outcome<f64> {
         let (start, mut commits) = (Instant::now(), 0.0);
         while start.elapsed().as_secs_f64() < self.seconds {
             let sent = Instant::now();
@@ -60,7 +60,7 @@ impl Load {
         Ok(commits)
     }
 
-    fn commit(&mut self) -> Result<(), Box<dyn Error>> {
+    fn commit(&mut self) -> Outcome<()> {
         self.consumers.iter_mut().try_for_each(Consumer::request)?;
         for _ in 0..self.in_flight {
             self.session.produce(0)?;

@@ -2,11 +2,10 @@
 
 use super::Arguments;
 use crate::clients::{TOPIC, leader, load};
-use crate::measure::{Latencies, Plan};
+use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::echo::Echo;
 use crate::systems::quorate::{Quorum, Setup};
 use std::any::Any;
-use std::error::Error;
 use std::time::Duration;
 
 /// The warm-up time for each client count before measuring. Kafka gets a longer one, because its
@@ -15,7 +14,7 @@ const WARM_UP: Duration = Duration::from_secs(1);
 const JAVA_WARM_UP: Duration = Duration::from_secs(10);
 
 /// A function that runs a plan and returns the latencies of the commits started after the warm-up.
-type Client = Box<dyn Fn(&Plan) -> Result<Latencies, Box<dyn Error>>>;
+type Client = Box<dyn Fn(&Plan) -> Outcome<Latencies>>;
 
 /// A system under test, paired with the client that generates its load.
 pub(super) struct Contestant {
@@ -27,16 +26,12 @@ pub(super) struct Contestant {
 }
 
 impl Contestant {
-    fn warm_up(&self) -> Result<(), Box<dyn Error>> {
+    fn warm_up(&self) -> Outcome<()> {
         let duration = match self.name.starts_with("kafka") {
             true => JAVA_WARM_UP,
             false => WARM_UP,
         };
-        let plan = Plan {
-            clients: 16,
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(duration.as_secs_f64())
-        };
+        let plan = Plan::closed(16, duration.as_secs_f64()).without_warm_up();
         (self.run)(&plan)?;
         // A single client exercises different code paths than concurrent clients do.
         (self.run)(&Plan { clients: 1, ..plan })?;
@@ -60,7 +55,7 @@ pub(super) struct Systems {
 
 impl Systems {
     /// Starts an unpinned quorum, and by default also one that is pinned as in `quorate dev`.
-    pub(super) fn start(arguments: &Arguments) -> Result<Systems, Box<dyn Error>> {
+    pub(super) fn start(arguments: &Arguments) -> Outcome<Systems> {
         let setup = Setup::new(arguments.quorate.as_deref(), &arguments.dir);
         let wanted: &[_] = match arguments.unpinned {
             true => &[("quorate", true)],
@@ -89,7 +84,7 @@ impl Systems {
     }
 
     /// Runs a warm-up load on every system.
-    pub(super) fn warm_up(&self) -> Result<(), Box<dyn Error>> {
+    pub(super) fn warm_up(&self) -> Outcome<()> {
         for one in &self.contestants {
             one.warm_up()
                 .map_err(|error| format!("{}: {error}", one.name))?;
@@ -97,7 +92,7 @@ impl Systems {
         Ok(())
     }
 
-    pub(super) fn add_echo(&mut self) -> Result<(), Box<dyn Error>> {
+    pub(super) fn add_echo(&mut self) -> Outcome<()> {
         let echo = Echo::start()?;
         let leader = echo.leader();
         self.contestants.push(Contestant {

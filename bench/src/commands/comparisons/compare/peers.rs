@@ -12,9 +12,9 @@ use super::Arguments;
 use super::contestant::{Contestant, Systems, ring_client};
 use crate::clients::key_calls::System;
 use crate::clients::{TOPIC, etcd_keys, grpc, librdkafka, nats, nats_keys};
+use crate::measure::Outcome;
 use crate::systems::site::Site;
 use crate::systems::{etcd, kafka};
-use std::error::Error;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -29,7 +29,7 @@ const KAFKA_TOPICS: [(&str, &str, Option<&str>); 2] = [
     ("flushed", "kafka (flushed)", Some("1")),
 ];
 
-pub(super) fn add_etcd(systems: &mut Systems, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_etcd(systems: &mut Systems, arguments: &Arguments) -> Outcome<()> {
     let (processes, endpoints) =
         etcd::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     grpc::wait_for_leader(&endpoints)?;
@@ -43,7 +43,7 @@ pub(super) fn add_etcd(systems: &mut Systems, arguments: &Arguments) -> Result<(
     Ok(())
 }
 
-pub(super) fn add_nats(systems: &mut Systems, arguments: &Arguments) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_nats(systems: &mut Systems, arguments: &Arguments) -> Outcome<()> {
     let processes = crate::systems::nats::start(
         &arguments.peers_dir,
         &arguments.dir,
@@ -62,10 +62,7 @@ pub(super) fn add_nats(systems: &mut Systems, arguments: &Arguments) -> Result<(
 
 /// Starts Kafka and adds it to the comparison. Also adds runs that use librdkafka as the client,
 /// for both Kafka and Quorate.
-pub(super) fn add_kafka(
-    systems: &mut Systems,
-    arguments: &Arguments,
-) -> Result<(), Box<dyn Error>> {
+pub(super) fn add_kafka(systems: &mut Systems, arguments: &Arguments) -> Outcome<()> {
     let (processes, servers) =
         kafka::start(&arguments.peers_dir, &arguments.dir, &Site::default())?;
     for (topic, name, flush_messages) in KAFKA_TOPICS {
@@ -107,7 +104,7 @@ pub(super) fn add_kafka(
 
 /// Starts etcd and NATS for the key-value benchmark. The NATS client supports only conditional
 /// puts.
-pub(crate) fn key_stores(peers: &Path, parent: &Path) -> Result<[System; 2], Box<dyn Error>> {
+pub(crate) fn key_stores(peers: &Path, parent: &Path) -> Outcome<[System; 2]> {
     let (etcd, endpoints) = etcd::start(peers, parent, &Site::default())?;
     let nats = crate::systems::nats::start(peers, parent, &Site::default(), &nats_keys::BUCKET)?;
     grpc::wait_for_leader(&endpoints)?;

@@ -3,11 +3,10 @@
 
 use super::contestant::{Contestant, Systems};
 use super::{Arguments, Cell, Loop, Row, report};
-use crate::measure::Plan;
+use crate::measure::{Outcome, Plan};
 use crate::systems::floor::bandwidth;
 use crate::systems::site::Site;
 use rustix::fs::syncfs;
-use std::error::Error;
 use std::fs::File;
 use std::time::Duration;
 
@@ -31,7 +30,7 @@ pub(super) fn measure(
     mut systems: Systems,
     seconds: f64,
     rows: &mut Vec<Row>,
-) -> Result<(), Box<dyn Error>> {
+) -> Outcome<()> {
     let dir = arguments.dir.clone();
     systems.contestants.push(Contestant {
         name: "floor",
@@ -47,10 +46,9 @@ pub(super) fn measure(
             };
             for one in systems.contestants.iter().filter(takes_part) {
                 let plan = Plan {
-                    clients,
                     record_size,
                     warm_up: Duration::from_secs(2),
-                    ..Plan::one_client(seconds)
+                    ..Plan::closed(clients, seconds)
                 };
                 let mut cell = Cell::new();
                 match cell.add_block(arguments, one, &plan) {

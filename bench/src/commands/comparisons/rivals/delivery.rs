@@ -6,18 +6,12 @@ use crate::clients::{leader, load};
 use crate::measure::{Latencies, Outcome, Plan};
 use quorate_raft::Offset;
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use std::{io, thread};
 
 pub(super) fn run(topic: &Topic, plan: &Plan) -> Outcome<Latencies> {
     let leader = leader::find(&topic.servers, topic.name)?;
-    let probe = load::commits(
-        &leader,
-        &Plan {
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(0.05)
-        },
-    )?;
+    let probe = load::commits(&leader, &Plan::one_client(0.05).without_warm_up())?;
     let mut consumer = Consumer::connect(&leader.address, 32 << 20)?;
     consumer.topic = topic.name;
     consumer.next = Offset(

@@ -43,10 +43,7 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
         };
         let mut running = Running::default();
         running.start(*system, sources, &site, JAVA_WARM_UP_S)?;
-        let plan = Plan {
-            warm_up: Duration::ZERO,
-            ..Plan::one_client(1.0)
-        };
+        let plan = Plan::one_client(1.0).without_warm_up();
         for subject in running
             .subjects
             .iter()

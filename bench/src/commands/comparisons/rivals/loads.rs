@@ -1,8 +1,9 @@
 //! Selects the loads of a comparison, and runs them in order.
 
 use crate::measure::Outcome;
+use crate::measure::plan::OPEN_LOOP_CLIENTS;
 use crate::measure::sweep::summary::Load;
-use crate::measure::sweep::{OPEN_LOOP_CLIENTS, Subject, Sweep};
+use crate::measure::sweep::{Subject, Sweep};
 
 /// Parses one value of `--loads`.
 pub(super) fn parse(text: &str) -> Result<Load, String> {

@@ -279,11 +279,9 @@ fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
         (256, None),
     ]
     .map(|(clients, rate)| Plan {
-        clients,
         connections: 1,
         rate,
-        warm_up: Duration::ZERO,
-        ..Plan::one_client(0.5)
+        ..Plan::closed(clients, 0.5).without_warm_up()
     });
     let runs = plans
         .iter()

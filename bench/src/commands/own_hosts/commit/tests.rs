@@ -100,10 +100,9 @@ fn produced(request: &ProduceRequest, response: (ErrorCode, Offset)) -> ProduceR
 
 fn plan(clients: usize) -> Plan {
     Plan {
-        clients,
         record_size: 100,
         warm_up: Duration::from_millis(20),
-        ..Plan::one_client(0.2)
+        ..Plan::closed(clients, 0.2)
     }
 }
 

@@ -5,10 +5,10 @@
 //! for the next group to start and then for that group to become durable. Its expected latency is
 //! therefore half the interval between groups plus the latency of one group.
 
+use crate::measure::Outcome;
 use crate::systems::bare_ring::zeroed;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
 use serde::Serialize;
-use std::error::Error;
 use std::fmt;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -36,11 +36,7 @@ pub(crate) struct Overlap {
 }
 
 /// Compares serial and overlapped writing for write groups of 4 KiB, 64 KiB and 1 MiB.
-pub(crate) fn measure(
-    blocks: usize,
-    groups: usize,
-    dir: &Path,
-) -> Result<Vec<Overlap>, Box<dyn Error>> {
+pub(crate) fn measure(blocks: usize, groups: usize, dir: &Path) -> Outcome<Vec<Overlap>> {
     let sizes = [BLOCK, 16 * BLOCK, 256 * BLOCK];
     sizes
         .into_iter()
@@ -48,12 +44,7 @@ pub(crate) fn measure(
         .collect()
 }
 
-fn one_size(
-    bytes: u64,
-    blocks: usize,
-    groups: usize,
-    dir: &Path,
-) -> Result<Overlap, Box<dyn Error>> {
+fn one_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> Outcome<Overlap> {
     let mut disk = Disk::open(bytes, dir)?;
     let groups = groups.min((64 << 20) / bytes as usize).max(16);
     let (mut serial, mut overlapped) = (Way::default(), Way::default());
@@ -109,7 +100,7 @@ struct Disk {
 }
 
 impl Disk {
-    fn open(bytes: u64, dir: &Path) -> Result<Self, Box<dyn Error>> {
+    fn open(bytes: u64, dir: &Path) -> Outcome<Self> {
         let mut ring = Ring::new(&RingConfig {
             entries: 16,
             ..RingConfig::available()
@@ -131,7 +122,7 @@ impl Disk {
     }
 
     /// Submits the data write and the mark write of the next write group.
-    fn write(&mut self) -> Result<(), Box<dyn Error>> {
+    fn write(&mut self) -> Outcome<()> {
         let data_bytes = FILE_BYTES - 4 * BLOCK;
         if self.position + self.bytes > data_bytes {
             self.position = 0;
@@ -151,12 +142,7 @@ impl Disk {
     /// Writes and flushes `groups` write groups back to back. With `overlaps`, each is written
     /// while the previous one is flushed. At most one group is being written and one flushed at any
     /// time.
-    fn block(
-        &mut self,
-        groups: usize,
-        overlaps: bool,
-        way: &mut Way,
-    ) -> Result<(), Box<dyn Error>> {
+    fn block(&mut self, groups: usize, overlaps: bool, way: &mut Way) -> Outcome<()> {
         let begin = Instant::now();
         let mut starts = std::collections::VecDeque::new();
         let (mut started, mut ended) = (0, 0);

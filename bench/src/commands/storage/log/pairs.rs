@@ -3,15 +3,14 @@
 use super::Arguments;
 use super::raw::Raw;
 use super::shape::Shape;
-use crate::measure::Latencies;
 use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
 use quorate_storage::LogConfig;
 use serde::Serialize;
 use std::collections::VecDeque;
-use std::error::Error;
 use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -68,11 +67,7 @@ impl Side {
 }
 
 /// Measures the workload `shape` on the engine and on the bare ring, with files in `dir`.
-pub(crate) fn compare(
-    shape: &Shape,
-    arguments: &Arguments,
-    dir: &Path,
-) -> Result<Comparison, Box<dyn Error>> {
+pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outcome<Comparison> {
     let block = shape.block(arguments.block);
     let batch = shape.batch();
     let group_bytes = (batch.len() * shape.records) as u64;
@@ -154,7 +149,7 @@ fn engine_block(
     shape: &Shape,
     batch: &[u8],
     groups: usize,
-) -> Result<(Vec<Duration>, Duration), Box<dyn Error>> {
+) -> Outcome<(Vec<Duration>, Duration)> {
     // Build the batches in advance, because that work is not part of the engine.
     let first = engine.appended_end();
     let offset = |index: usize| quorate_raft::Offset(first.0 + (index * shape.records) as i64);
@@ -206,7 +201,7 @@ fn raw_block(
     bytes: u64,
     groups: usize,
     is_busy: bool,
-) -> Result<(Vec<Duration>, Duration), Box<dyn Error>> {
+) -> Outcome<(Vec<Duration>, Duration)> {
     let mut times = Vec::with_capacity(groups);
     let mut start = Instant::now();
     let mut counted = groups;

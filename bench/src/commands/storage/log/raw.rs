@@ -1,10 +1,10 @@
 //! The baseline of the `log` benchmark: the engine's writes and flushes, issued from prebuilt
 //! buffers without checksums or copies. Unlike the engine, it never overlaps two write groups.
 
+use crate::measure::Outcome;
 use crate::systems::bare_ring::{BareRing, DATA, FLUSH, MARK, zeroed};
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
 use quorate_storage::disk_io::FlushMethod;
-use std::error::Error;
 use std::os::fd::OwnedFd;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl Raw {
         file_bytes: u64,
         group_bytes_max: u64,
         method: FlushMethod,
-    ) -> Result<Self, Box<dyn Error>> {
+    ) -> Outcome<Self> {
         let mut ring = Ring::new(&RingConfig {
             entries: 16,
             disk_threads: method.needs_disk_threads(),
@@ -50,7 +50,7 @@ impl Raw {
     }
 
     /// Appends a write group of `bytes` bytes and waits until it is durable.
-    pub(crate) fn group(&mut self, bytes: u64) -> Result<(), Box<dyn Error>> {
+    pub(crate) fn group(&mut self, bytes: u64) -> Outcome<()> {
         if self.position + bytes > self.data_bytes {
             self.position = 0;
         }

@@ -2,14 +2,13 @@
 //! the next segment on other appends.
 
 use super::shape;
-use crate::measure::Latencies;
 use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
 use quorate_storage::disk_io::FlushMethod;
 use serde::Serialize;
-use std::error::Error;
 use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -44,11 +43,7 @@ pub(crate) struct Rolls {
 
 /// Appends one record at a time until `count` segments have rolled. Every second segment is a
 /// baseline, with its successor preallocated in advance.
-pub(crate) fn measure(
-    count: u64,
-    method: FlushMethod,
-    dir: &Path,
-) -> Result<Rolls, Box<dyn Error>> {
+pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Rolls> {
     let log_dir = dir.join("rolls");
     let mut config = LogConfig::new(log_dir.clone(), [1; 16]);
     config.segment_bytes = SEGMENT_BYTES;

@@ -106,11 +106,7 @@ impl Cluster {
             .flat_map(|clients| ["put", "Txn", "Range", "watch"].map(|call| (clients, call)))
         {
             let (plan, meter) = (
-                Plan {
-                    clients,
-                    warm_up: Duration::ZERO,
-                    ..Plan::one_client(seconds)
-                },
+                Plan::closed(clients, seconds).without_warm_up(),
                 self.settle()?,
             );
             let before = meter.read()?;

@@ -5,10 +5,10 @@
 //! favours Kafka.
 
 use crate::commands::comparisons::compare::{Arguments, Loop, Row};
+use crate::measure::Outcome;
 use crate::measure::meter::Meter;
 use crate::systems::kafka::java;
 use crate::systems::processes::Processes;
-use std::error::Error;
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -47,8 +47,8 @@ struct ReportedStats {
 pub(in crate::commands::comparisons::compare) fn kafka_raft(
     arguments: &Arguments,
     record_size: usize,
-    mut ours: impl FnMut(f64) -> Result<Vec<Row>, Box<dyn Error>>,
-) -> Result<Vec<Row>, Box<dyn Error>> {
+    mut ours: impl FnMut(f64) -> Outcome<Vec<Row>>,
+) -> Outcome<Vec<Row>> {
     let mut rows = Vec::new();
     for linger in LINGERS_MS {
         rows.extend(ours(RATE)?);
@@ -62,7 +62,7 @@ fn measure(
     arguments: &Arguments,
     record_size: usize,
     (linger_ms, name): (u32, &str),
-) -> Result<Row, Box<dyn Error>> {
+) -> Outcome<Row> {
     let mut processes = Processes::new(&arguments.dir)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..)

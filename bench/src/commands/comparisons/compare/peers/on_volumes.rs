@@ -2,11 +2,10 @@
 //! benchmark.
 
 use crate::clients::{grpc, leader, librdkafka, load, nats};
-use crate::measure::Plan;
+use crate::measure::{Outcome, Plan};
 use crate::systems::deployment::{Deployment, Load};
 use crate::systems::site::Site;
 use crate::systems::{etcd, kafka};
-use std::error::Error;
 use std::path::Path;
 
 pub(crate) use librdkafka::batched;
@@ -17,7 +16,7 @@ const TOPIC: &str = "log";
 /// seconds.
 const JAVA_WARM_UP_S: f64 = 20.0;
 
-type Started = Result<Deployment, Box<dyn Error>>;
+type Started = Outcome<Deployment>;
 
 pub(crate) fn etcd(peers: &Path, parent: &Path, site: &Site) -> Started {
     let (processes, endpoints) = etcd::start(peers, parent, site)?;
@@ -57,10 +56,7 @@ pub(crate) fn kafka(
     let (processes, servers) = kafka::start(peers, parent, site)?;
     librdkafka::create_topic(&servers, TOPIC, flush_messages)?;
     for clients in [16, 1] {
-        let plan = Plan {
-            clients,
-            ..Plan::one_client(JAVA_WARM_UP_S)
-        };
+        let plan = Plan::closed(clients, JAVA_WARM_UP_S);
         librdkafka::run(&servers, TOPIC, &plan)?;
     }
     let run = move |load: Load, seconds| {
