@@ -5,18 +5,13 @@
 //! their pushes, so a queue is enough to tell whose record has been committed.
 
 use crate::measure::pacing::{self, Transport};
+use crate::measure::tasks::Timer;
 use crate::measure::{Latencies, Outcome, Plan};
 use quorate_client::{Appender, Client, ClientBuilder, Offset};
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::os::fd::OwnedFd;
 use std::task::Poll;
 use std::time::Duration;
-use tokio::io::unix::AsyncFd;
 use tokio::runtime::{Builder, Runtime};
 
 const NO_RESULT: &str = "the appender has no result for a record that was pushed";
@@ -30,16 +25,13 @@ pub(crate) fn run(servers: &[String], plan: &Plan) -> Outcome<Latencies> {
     for _ in 0..plan.connections.min(plan.clients) {
         connections.push(runtime.block_on(Connection::open(servers, &value))?);
     }
-    let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-    // The replacement is unsafe, because it needs a descriptor that stays open. An owned one does.
-    #[allow(deprecated)]
-    let timer = AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?)?;
+
     let mut load = Load {
         runtime: &runtime,
         connections,
         value,
         due: Vec::new(),
-        timer,
+        timer: Timer::new()?,
     };
     pacing::run(&mut load, plan)
 }
@@ -50,8 +42,7 @@ struct Load<'a> {
     value: Vec<u8>,
     /// The clients of the plan whose records have not been pushed yet.
     due: Vec<usize>,
-    /// The pacing timer. Tokio's timers round up to a millisecond, which would count as latency.
-    timer: AsyncFd<OwnedFd>,
+    timer: Timer,
 }
 
 impl Transport for Load<'_> {
@@ -61,11 +52,7 @@ impl Transport for Load<'_> {
     }
 
     fn receive(&mut self, timeout: Duration, done: &mut Vec<usize>) -> Outcome<()> {
-        let once = Itimerspec {
-            it_interval: Timespec::default(),
-            it_value: timeout.try_into()?,
-        };
-        timerfd_settime(&self.timer, TimerfdTimerFlags::empty(), &once)?;
+        self.timer.set(timeout)?;
         self.runtime.block_on(async {
             for client in self.due.drain(..) {
                 let index = client % self.connections.len();
@@ -76,7 +63,7 @@ impl Transport for Load<'_> {
             tokio::select! {
                 biased;
                 result = next_commits(&mut self.connections, done) => result?,
-                expired = self.timer.readable() => expired?.clear_ready(),
+                expired = self.timer.expired() => expired?,
             }
             Ok(())
         })

@@ -3,26 +3,15 @@
 //! It runs on one epoll thread and uses as many connections as the other load generators. It
 //! competes with the members for CPU time, so its own cost affects the results.
 
-use crate::measure::tasks::block_on;
+use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::{BufMut, Bytes, BytesMut};
 use h2::client::SendRequest;
 use http::{HeaderMap, Method, Request, Version};
 use prost::Message;
-use rustix::time::{
-    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
-    timerfd_settime,
-};
-use std::cell::RefCell;
-use std::error::Error;
-use std::os::fd::OwnedFd;
-use std::rc::Rc;
-use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
-use tokio::io::unix::AsyncFd;
 use tokio::net::TcpStream;
-use tokio::sync::Semaphore;
 use tokio::task::spawn_local;
 
 pub(crate) const PUT: &str = "/etcdserverpb.KV/Put";
@@ -31,7 +20,7 @@ const STATUS: &str = "/etcdserverpb.Maintenance/Status";
 /// The number of keys that each client cycles through.
 const KEYS: usize = 10_000;
 
-/// The maximum time to wait for a leader election or for outstanding puts.
+/// The maximum time to wait for a leader election.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Message)]
@@ -60,14 +49,6 @@ struct Response {
     leader: u64,
 }
 
-/// The state shared by all client tasks of a run.
-struct Run {
-    connections: Vec<SendRequest<Bytes>>,
-    value: Bytes,
-    measured: std::ops::Range<Instant>,
-    latencies: RefCell<Latencies>,
-}
-
 /// Blocks until one of the members is the leader. Fails if there is still no leader after
 /// `TIMEOUT`.
 pub(crate) fn wait_for_leader(endpoints: &[String]) -> Outcome<()> {
@@ -85,21 +66,39 @@ pub(crate) fn wait_for_leader(endpoints: &[String]) -> Outcome<()> {
 pub(crate) fn run(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     block_on(async {
         let connections = connect_to_leader(endpoints, plan).await?;
-        let begin = Instant::now();
-        let start = begin + plan.warm_up;
-        let run = Rc::new(Run {
-            connections,
-            value: vec![b'v'; plan.record_size].into(),
-            measured: start..start + plan.duration,
-            latencies: RefCell::new(Latencies::new()),
+        let value = Bytes::from(vec![b'v'; plan.record_size]);
+        let writers = (0..plan.clients).map(|number| Writer {
+            connection: connections[number % connections.len()].clone(),
+            number,
+            puts: 0,
+            value: value.clone(),
         });
-        match plan.rate {
-            None => closed_loop(&run, plan.clients).await?,
-            Some(rate) => open_loop(&run, plan.clients, begin, rate).await?,
-        }
-        let run = Rc::into_inner(run).ok_or("a commit is still in flight")?;
-        Ok(run.latencies.into_inner())
+        let (latencies, _) = tasks::run(plan, writers.collect(), Writer::put).await?;
+        Ok(latencies)
     })
+}
+
+/// A client that cycles through its own keys.
+struct Writer {
+    connection: SendRequest<Bytes>,
+    number: usize,
+    puts: usize,
+    value: Bytes,
+}
+
+impl Writer {
+    async fn put(&mut self) -> Outcome<()> {
+        let put = PutRequest {
+            key: format!("{}-{}", self.number, self.puts % KEYS).into(),
+            value: self.value.clone(),
+        };
+        self.puts += 1;
+        let response: Response = ask(&self.connection, PUT, &put).await?;
+        if response.header.is_none_or(|header| header.revision == 0) {
+            return Err("the response to a put has no revision".into());
+        }
+        Ok(())
+    }
 }
 
 pub(crate) async fn connect_to_leader(
@@ -112,79 +111,6 @@ pub(crate) async fn connect_to_leader(
         connections.push(connect(leader).await?);
     }
     Ok(connections)
-}
-
-async fn closed_loop(run: &Rc<Run>, clients: usize) -> Outcome<()> {
-    let clients = (0..clients).map(|client| {
-        let run = Rc::clone(run);
-        spawn_local(async move {
-            let mut number = 0;
-            while Instant::now() < run.measured.end {
-                run.commit(client, number, Instant::now()).await?;
-                number += 1;
-            }
-            Ok::<_, Box<dyn Error>>(())
-        })
-    });
-    for client in clients.collect::<Vec<_>>() {
-        client.await??;
-    }
-    Ok(())
-}
-
-async fn open_loop(run: &Rc<Run>, clients: usize, begin: Instant, rate: f64) -> Outcome<()> {
-    let free = Arc::new(Semaphore::new(clients));
-    let timer = Timer::new()?;
-    for number in 0.. {
-        let due = begin + Duration::from_secs_f64(number as f64 / rate);
-        if due >= run.measured.end {
-            break;
-        }
-        timer.wait_until(due).await?;
-        let client = Arc::clone(&free)
-            .acquire_owned()
-            .await
-            .map_err(|_| "a put has failed")?;
-        let run = Rc::clone(run);
-        spawn_local(async move {
-            let committed = run.commit(number % clients, number / clients, due).await;
-            drop(run);
-            // A failed put closes the semaphore, which ends the run with an error.
-            match committed {
-                Ok(()) => drop(client),
-                Err(error) => {
-                    eprintln!("etcd: {error}");
-                    client.semaphore().close();
-                }
-            }
-        });
-    }
-    let all = tokio::time::timeout(TIMEOUT, free.acquire_many(clients as u32));
-    let _all = all
-        .await
-        .map_err(|_| "etcd did not respond to every put")??;
-    Ok(())
-}
-
-impl Run {
-    /// Sends one Put and records its latency from `start`, unless `start` is outside the
-    /// measurement interval.
-    async fn commit(&self, client: usize, number: usize, start: Instant) -> Outcome<()> {
-        let connection = &self.connections[client % self.connections.len()];
-        let put = PutRequest {
-            key: format!("{client}-{}", number % KEYS).into(),
-            value: self.value.clone(),
-        };
-        let response: Response = ask(connection, PUT, &put).await?;
-        let revision = response.header.map_or(0, |header| header.revision);
-        if revision == 0 {
-            return Err("the response to a put has no revision".into());
-        }
-        if self.measured.contains(&start) {
-            self.latencies.borrow_mut().record(start.elapsed());
-        }
-        Ok(())
-    }
 }
 
 /// Returns the endpoint of the current leader.
@@ -263,37 +189,5 @@ fn check(headers: &HeaderMap) -> Outcome<()> {
             Err(format!("gRPC status {}: {message}", status.to_str()?).into())
         }
         _ => Ok(()),
-    }
-}
-
-/// A high-resolution timer based on timerfd. Tokio's timers have only millisecond resolution.
-struct Timer(AsyncFd<OwnedFd>);
-
-impl Timer {
-    #[expect(
-        deprecated,
-        reason = "its successor is unsafe, for files that are not owned"
-    )]
-    fn new() -> Outcome<Timer> {
-        let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
-        let timer = timerfd_create(TimerfdClockId::Monotonic, flags)?;
-        Ok(Timer(AsyncFd::new(timer)?))
-    }
-
-    async fn wait_until(&self, due: Instant) -> Outcome<()> {
-        let left = due.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(());
-        }
-        let zero = Timespec::default();
-        let it_value = Timespec::try_from(left)?;
-        let once = Itimerspec {
-            it_interval: zero,
-            it_value,
-        };
-        timerfd_settime(self.0.get_ref(), TimerfdTimerFlags::empty(), &once)?;
-        // Rearming the timer clears its expiration count, so the descriptor need not be read.
-        self.0.readable().await?.clear_ready();
-        Ok(())
     }
 }

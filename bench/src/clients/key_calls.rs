@@ -1,16 +1,14 @@
 //! A closed-loop key-value workload in which each client owns one key and verifies every result.
 
 use super::TOPIC;
-use crate::measure::tasks::all;
+use crate::measure::tasks::{self, all};
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::quorate::Quorum;
 use bytes::Bytes;
 use quorate_client::{Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write};
 use std::any::Any;
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
 
 pub(crate) const STALE_STORED: &str = "a put with an outdated condition was not refused";
 
@@ -113,29 +111,12 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
     });
     let created = owners.map(|mut one| async move { one.call(Call::Put).await.map(|()| one) });
     let owners = all(created).await?;
-    let begin = Instant::now() + plan.warm_up;
-    let end = begin + plan.duration;
-    let latencies = Rc::new(RefCell::new(Latencies::new()));
-    let loops = owners.into_iter().map(|mut owner| {
-        let (latencies, budget) = (Rc::clone(&latencies), plan.budget.clone());
-        async move {
-            let mut start = Instant::now();
-            while start < end && budget.take() {
-                owner.call(call).await?;
-                let now = Instant::now();
-                if start >= begin {
-                    latencies.borrow_mut().record(now - start);
-                }
-                start = now;
-            }
-            Ok(owner)
-        }
-    });
-    let owners = all(loops).await?;
+    let (latencies, owners) =
+        tasks::run(plan, owners, async move |owner| owner.call(call).await).await?;
     if call == Call::ConditionalPut {
         all(owners.into_iter().map(Owner::check_refusal)).await?;
     }
-    Ok(latencies.replace(Latencies::new()))
+    Ok(latencies)
 }
 
 pub(crate) async fn connect(quorum: &Quorum) -> Outcome<Client> {

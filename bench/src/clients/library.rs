@@ -2,13 +2,10 @@
 
 use super::key_calls;
 use super::load::batch_with;
-use crate::measure::tasks::{all, block_on};
+use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_client::{Client, ClientBuilder, Offset, batch};
-use std::cell::RefCell;
-use std::rc::Rc;
-use std::time::Instant;
 
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
 pub(crate) enum Call {
@@ -42,35 +39,35 @@ pub(crate) fn run(
 }
 
 async fn append(client: &Client, plan: &Plan) -> Outcome<Latencies> {
-    let begin = Instant::now() + plan.warm_up;
-    let end = begin + plan.duration;
-    let latencies = Rc::new(RefCell::new(Latencies::new()));
-    let task = |_| {
-        let (client, latencies) = (client.clone(), Rc::clone(&latencies));
-        let value = vec![b'v'; plan.record_size];
-        let budget = plan.budget.clone();
-        let keyed = plan
-            .key
-            .map(|key| batch_with(Some(key), plan.record_size).map(Bytes::from));
-        async move {
-            let keyed = keyed.transpose()?;
-            let (mut offsets, mut start) = (Vec::new(), Instant::now());
-            while start < end && budget.take() {
-                let batch = keyed.clone().unwrap_or_else(|| batch([&value]));
-                offsets.push(client.append(batch).await?);
-                let now = Instant::now();
-                if start >= begin {
-                    latencies.borrow_mut().record(now - start);
-                }
-                start = now;
-            }
-            Ok(offsets)
-        }
+    let keyed = plan.key.map(|key| batch_with(Some(key), plan.record_size));
+    let writer = Writer {
+        client: client.clone(),
+        value: vec![b'v'; plan.record_size],
+        keyed: keyed.transpose()?.map(Bytes::from),
+        offsets: Vec::new(),
     };
-    let mut offsets: Vec<Offset> = all((0..plan.clients).map(task)).await?.concat();
+    let (latencies, writers) = tasks::run(plan, vec![writer; plan.clients], Writer::append).await?;
+    let mut offsets = Vec::from_iter(writers.into_iter().flat_map(|writer| writer.offsets));
     offsets.sort_unstable();
     if let Some(pair) = offsets.windows(2).find(|pair| pair[0] == pair[1]) {
         return Err(format!("two appends were given offset {}", pair[0]).into());
     }
-    Ok(latencies.replace(Latencies::new()))
+    Ok(latencies)
+}
+
+#[derive(Clone)]
+struct Writer {
+    client: Client,
+    value: Vec<u8>,
+    /// The prebuilt batch of a plan that has a key.
+    keyed: Option<Bytes>,
+    offsets: Vec<Offset>,
+}
+
+impl Writer {
+    async fn append(&mut self) -> Outcome<()> {
+        let batch = self.keyed.clone().unwrap_or_else(|| batch([&self.value]));
+        self.offsets.push(self.client.append(batch).await?);
+        Ok(())
+    }
 }

@@ -1,15 +1,11 @@
 //! Drives all benchmark clients from one thread, over a few connections on one ring.
 //!
-//! In a closed loop, a client starts its next commit when the previous one completes. In an open
-//! loop, commits are scheduled at a fixed rate, and latency is measured from the scheduled start
-//! even if no client was free then. This avoids coordinated omission: a server that stalls is also
-//! charged for the commits that could not be sent during the stall.
-//!
 //! A load can follow a change of the leader. It then sends its open commits again, and their
 //! latency includes the election.
 
 use super::leader::{Leader, split_address};
 use super::session::{Committed, ResponseError, Session};
+use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_format::{BatchBuilder, NewRecord};
@@ -36,10 +32,6 @@ const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
 
 type FindLeader<'a> = &'a dyn Fn() -> Outcome<Leader>;
 
-/// The minimum sleep of an open-loop load. Commits that fall due during the sleep start together,
-/// because at high rates one wake-up per commit would take CPU time from the servers.
-const TICK: Duration = Duration::from_micros(50);
-
 struct Connection {
     socket: Arc<OwnedFd>,
     channel: Channel,
@@ -49,29 +41,15 @@ struct Connection {
     sent: usize,
 }
 
-/// The measurement interval. Only commits that start within it are reported.
-struct Window {
-    start: Instant,
-    end: Instant,
-}
-
-/// The schedule on which an open-loop load starts commits.
-struct Schedule {
-    next: Instant,
-    interval: Duration,
-    /// The clients that have no request in flight.
-    free: Vec<usize>,
-}
-
 struct Load<'a> {
     plan: &'a Plan,
     ring: Ring,
     connections: Vec<Connection>,
     /// The start time of each client's outstanding request, or `None` if the client is idle.
     started: Vec<Option<Instant>>,
-    /// The schedule of an open-loop load, or `None` for a closed loop.
-    schedule: Option<Schedule>,
-    window: Window,
+    schedule: Schedule,
+    /// The clients of an open loop that have no request in flight.
+    idle: Vec<usize>,
     /// The callback for each commit, including those of the warm-up.
     on_commit: &'a mut dyn FnMut(Commit),
     last_commit: Instant,
@@ -216,45 +194,26 @@ impl<'a> Load<'a> {
     fn new(plan: &'a Plan, on_commit: &'a mut dyn FnMut(Commit)) -> Outcome<Self> {
         // The default timer slack would start scheduled commits up to 50 us late.
         set_current_timer_slack(NonZeroU64::new(1))?;
-        let ring = new_ring()?;
-        let now = Instant::now();
-        let start = now + plan.warm_up;
         Ok(Load {
             plan,
-            ring,
+            ring: new_ring()?,
             connections: Vec::new(),
             started: vec![None; plan.clients],
-            schedule: plan.rate.map(|_| Schedule {
-                next: now,
-                interval: plan.interval(),
-                free: Vec::new(),
-            }),
-            window: Window {
-                start,
-                end: start + plan.duration,
-            },
+            schedule: Schedule::start(plan),
+            idle: Vec::new(),
             on_commit,
-            last_commit: now,
+            last_commit: Instant::now(),
         })
     }
 
     /// Connects to `leader`, and runs the rest of the plan unless it is silent for `silence_max`.
     fn run(&mut self, leader: &Leader, silence_max: Duration) -> Outcome<()> {
-        let Plan {
-            key,
-            record_size,
-            clients,
-            connections,
-            spin,
-            ..
-        } = *self.plan;
-        let batch = Bytes::from(batch_with(key, record_size)?);
-        let connections = (0..clients.min(connections)).map(|_| connect(leader, &batch));
+        let plan = self.plan;
+        let batch = Bytes::from(batch_with(plan.key, plan.record_size)?);
+        let connections = (0..plan.clients.min(plan.connections)).map(|_| connect(leader, &batch));
         self.connections = connections.collect::<Result<_, _>>()?;
-        // Each client becomes free again when its new connection is ready.
-        if let Some(schedule) = &mut self.schedule {
-            schedule.free.clear();
-        }
+        // Each client becomes idle again when its new connection is ready.
+        self.idle.clear();
         for index in 0..self.connections.len() {
             self.receive(index, Vec::with_capacity(RECEIVE_BYTES));
             self.send(index);
@@ -263,10 +222,10 @@ impl<'a> Load<'a> {
         let mut last_sign = Instant::now();
         while !self.is_over() {
             let timeout = Some(self.begin_due()?.min(silence_max / 30));
-            let wait = match spin.is_zero() {
+            let wait = match plan.spin.is_zero() {
                 true => Wait::Until { timeout },
                 false => Wait::Spin {
-                    for_: spin,
+                    for_: plan.spin,
                     timeout,
                 },
             };
@@ -287,33 +246,22 @@ impl<'a> Load<'a> {
     /// Returns whether the measurement interval has ended and every request has received its
     /// response.
     fn is_over(&self) -> bool {
-        let schedule = self.schedule.as_ref();
-        let next = schedule.map_or_else(Instant::now, |schedule| schedule.next);
-        let has_ended = next >= self.window.end || self.plan.budget.has_run_out();
-        has_ended && self.started.iter().all(Option::is_none)
+        self.schedule.has_ended(Instant::now()) && self.started.iter().all(Option::is_none)
     }
 
     /// Starts the open-loop commits that are due, and returns how long the caller may sleep.
     fn begin_due(&mut self) -> Outcome<Duration> {
-        let mut idle = TIMEOUT;
-        while let Some(schedule) = &mut self.schedule
-            && schedule.next < self.window.end
-            && !self.plan.budget.has_run_out()
-            && let Some(&client) = schedule.free.last()
+        while let Some(&client) = self.idle.last()
+            && let Some(start) = self.schedule.take_due(Instant::now())
         {
-            let (due, now) = (schedule.next, Instant::now());
-            if due > now {
-                idle = TICK.max(due - now);
-                break;
-            }
-            schedule.next += schedule.interval;
-            schedule.free.pop();
-            self.produce(client, due)?;
+            self.idle.pop();
+            self.produce(client, start)?;
         }
-        if self.schedule.is_some() {
+        if self.plan.rate.is_some() {
             (0..self.connections.len()).for_each(|index| self.send(index));
         }
-        Ok(idle)
+        let pause = self.schedule.pause().filter(|_| !self.idle.is_empty());
+        Ok(pause.unwrap_or(TIMEOUT))
     }
 
     fn receive(&mut self, index: usize, buf: Vec<u8>) {
@@ -377,13 +325,11 @@ impl<'a> Load<'a> {
             for client in first_of_each.step_by(self.connections.len()) {
                 match self.started[client] {
                     Some(start) => self.produce(client, start)?,
-                    None => self.on_client_idle(client, now)?,
+                    None => self.on_client_idle(client)?,
                 }
             }
             // Neighbouring clients have different connections, so concurrent commits spread out.
-            if let Some(schedule) = &mut self.schedule {
-                schedule.free.sort_unstable();
-            }
+            self.idle.sort_unstable();
         }
         Ok(())
     }
@@ -396,20 +342,17 @@ impl<'a> Load<'a> {
             base_offset: done.base_offset,
             start,
             latency: now - start,
-            is_measured: (self.window.start..self.window.end).contains(&start),
+            is_measured: self.schedule.is_measured(start),
         });
-        self.on_client_idle(done.client, now)
+        self.on_client_idle(done.client)
     }
 
-    /// Starts an idle client's next commit (closed loop), or returns the client to the free list
-    /// (open loop).
-    fn on_client_idle(&mut self, client: usize, now: Instant) -> Outcome<()> {
-        match &mut self.schedule {
-            Some(schedule) => schedule.free.push(client),
-            None if now < self.window.end && self.plan.budget.take() => {
-                self.produce(client, Instant::now())?
-            }
-            None => {}
+    /// Queues an idle client of an open loop, or starts its next commit in a closed loop.
+    fn on_client_idle(&mut self, client: usize) -> Outcome<()> {
+        if self.plan.rate.is_some() {
+            self.idle.push(client);
+        } else if let Some(start) = self.schedule.take_due(Instant::now()) {
+            self.produce(client, start)?;
         }
         Ok(())
     }

@@ -1,17 +1,77 @@
-//! Runs a closed or an open loop through any client that can send and receive separately.
+//! Decides when each commit of a plan starts, and whether it counts.
 //!
-//! In an open loop, latency counts from the time at which a commit was due, even if it had to wait
-//! for an idle client. `commit/load.rs` and `bench/peers/Generator.java` follow the same rules.
+//! In a closed loop, a client starts its next commit when the previous one completes. In an open
+//! loop, commits are due at a fixed rate, and latency counts from that time even if no client was
+//! idle then. This avoids coordinated omission: a server that stalls is also charged for the
+//! commits that could not be sent during the stall.
+//!
+//! Every client asks a [`Schedule`], either from its own event loop, through [`run`], or through
+//! `tasks`. `bench/peers/Generator.java` repeats the rules for clients in Java.
 
+use super::plan::Budget;
 use super::{Latencies, Outcome, Plan};
 use rustix::thread::set_current_timer_slack;
 use std::num::NonZeroU64;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
-const TIMEOUT: Duration = Duration::from_secs(70);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(70);
 /// The shortest sleep. At high rates, one wake-up per commit would take CPU time from the servers.
 const TICK: Duration = Duration::from_micros(50);
 
+/// The start times of the commits of one run.
+#[derive(Clone)]
+pub(crate) struct Schedule {
+    measured: Range<Instant>,
+    /// The time at which the next commit of an open loop is due, or `None` for a closed loop.
+    due: Option<Instant>,
+    interval: Duration,
+    budget: Budget,
+}
+
+impl Schedule {
+    /// Starts the warm-up of `plan` now.
+    pub(crate) fn start(plan: &Plan) -> Self {
+        let now = Instant::now();
+        let start = now + plan.warm_up;
+        Self {
+            measured: start..start + plan.duration,
+            due: plan.rate.map(|_| now),
+            interval: plan.interval(),
+            budget: plan.budget.clone(),
+        }
+    }
+
+    /// Takes a commit for an idle client, if one is due. Returns the start of its latency.
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<Instant> {
+        if self.has_ended(now) {
+            return None;
+        }
+        match self.due {
+            None => self.budget.take().then_some(now),
+            Some(due) if due <= now => self.due.replace(due + self.interval),
+            Some(_) => None,
+        }
+    }
+
+    /// Returns how long an idle client should sleep, or `None` if no later commit is scheduled.
+    pub(crate) fn pause(&self) -> Option<Duration> {
+        let due = self.due.filter(|due| !self.has_ended(*due))?;
+        Some(TICK.max(due.saturating_duration_since(Instant::now())))
+    }
+
+    /// Returns whether no further commit will start.
+    pub(crate) fn has_ended(&self, now: Instant) -> bool {
+        self.due.unwrap_or(now) >= self.measured.end || self.budget.has_run_out()
+    }
+
+    /// Returns whether a commit that started at `start` counts, and is not part of the warm-up.
+    pub(crate) fn is_measured(&self, start: Instant) -> bool {
+        self.measured.contains(&start)
+    }
+}
+
+/// A client that can send and receive separately.
 pub(crate) trait Transport {
     /// Queues a commit for `client`, which has none in flight.
     fn send(&mut self, client: usize) -> Outcome<()>;
@@ -26,37 +86,31 @@ pub(crate) fn run(transport: &mut impl Transport, plan: &Plan) -> Outcome<Latenc
     set_current_timer_slack(NonZeroU64::new(1))?;
     let mut latencies = Latencies::new();
     let mut idle = Vec::from_iter(0..plan.clients);
-    let interval = plan.interval();
-    let mut due = Instant::now();
-    let mut last_commit = due;
-    let mut started = vec![due; plan.clients];
-    let measured = due + plan.warm_up..due + plan.warm_up + plan.duration;
+    let mut schedule = Schedule::start(plan);
+    let mut last_commit = Instant::now();
+    let mut started = vec![last_commit; plan.clients];
     loop {
         let now = Instant::now();
-        if plan.rate.is_none() {
-            due = now;
-        }
-        while due <= now
-            && due < measured.end
-            && let Some(client) = idle.pop()
+        while let Some(&client) = idle.last()
+            && let Some(start) = schedule.take_due(now)
         {
-            started[client] = due;
-            due += interval;
+            idle.pop();
+            started[client] = start;
             transport.send(client)?;
         }
-        if due >= measured.end && idle.len() == plan.clients {
+        if schedule.has_ended(now) && idle.len() == plan.clients {
             return Ok(latencies);
         }
-        let timeout = match idle.is_empty() || due >= measured.end {
-            true => TIMEOUT,
-            false => TICK.max(due.saturating_duration_since(Instant::now())),
-        };
+        let timeout = schedule
+            .pause()
+            .filter(|_| !idle.is_empty())
+            .unwrap_or(TIMEOUT);
         let idle_before = idle.len();
         transport.receive(timeout, &mut idle)?;
         let now = Instant::now();
         for client in &idle[idle_before..] {
             last_commit = now;
-            if measured.contains(&started[*client]) {
+            if schedule.is_measured(started[*client]) {
                 latencies.record(now - started[*client]);
             }
         }

@@ -1,7 +1,20 @@
 //! Runs asynchronous clients on one thread.
 
-use super::Outcome;
-use tokio::task::{LocalSet, spawn_local};
+use super::pacing::{Schedule, TIMEOUT};
+use super::{Latencies, Outcome, Plan};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::io;
+use std::os::fd::OwnedFd;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use tokio::io::unix::AsyncFd;
+use tokio::task::{JoinSet, LocalSet, spawn_local};
+use tokio::time::timeout;
 
 pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> {
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -19,4 +32,105 @@ pub(crate) async fn all<T: 'static>(
         results.push(task.await??);
     }
     Ok(results)
+}
+
+/// Runs `plan` with one `call` at a time for each of `clients`. Returns the clients too, so that
+/// the caller can check their state.
+pub(crate) async fn run<C: 'static>(
+    plan: &Plan,
+    clients: Vec<C>,
+    call: impl AsyncFn(&mut C) -> Outcome<()> + Copy + 'static,
+) -> Outcome<(Latencies, Vec<C>)> {
+    let mut schedule = Schedule::start(plan);
+    let latencies = Rc::new(RefCell::new(Latencies::new()));
+    let is_open = plan.rate.is_some();
+    let timer = Timer::new()?;
+    let mut idle = VecDeque::from(clients);
+    let mut busy = JoinSet::new();
+    loop {
+        while !idle.is_empty()
+            && let Some(first) = schedule.take_due(Instant::now())
+        {
+            let mut client = idle.pop_front().expect("a client is idle");
+            let mut schedule = schedule.clone();
+            let latencies = Rc::clone(&latencies);
+            // A task makes one call of an open loop, or all calls of its client in a closed loop.
+            busy.spawn_local(async move {
+                let mut next = Some(first);
+                while let Some(start) = next {
+                    call(&mut client).await?;
+                    let now = Instant::now();
+                    if schedule.is_measured(start) {
+                        latencies.borrow_mut().record(now - start);
+                    }
+                    if is_open {
+                        break;
+                    }
+                    next = schedule.take_due(now);
+                }
+                Outcome::Ok(client)
+            });
+        }
+        if !idle.is_empty()
+            && let Some(pause) = schedule.pause()
+        {
+            timer.set(pause)?;
+            timer.expired().await?;
+        } else {
+            let limit = plan.warm_up + plan.duration + TIMEOUT;
+            match timeout(limit, busy.join_next()).await {
+                Ok(Some(client)) => idle.push_back(client??),
+                Ok(None) => return Ok((latencies.replace(Latencies::new()), idle.into())),
+                Err(_) => return Err(format!("no response for {TIMEOUT:?}").into()),
+            }
+        }
+        while let Some(client) = busy.try_join_next() {
+            idle.push_back(client??);
+        }
+    }
+}
+
+/// A precise timer. Tokio's timers round up to a millisecond, which would count as latency.
+pub(crate) struct Timer(AsyncFd<OwnedFd>);
+
+impl Timer {
+    pub(crate) fn new() -> io::Result<Self> {
+        let flags = TimerfdFlags::NONBLOCK | TimerfdFlags::CLOEXEC;
+        // The replacement is unsafe, because it needs a descriptor that stays open. This one does.
+        #[allow(deprecated)]
+        AsyncFd::new(timerfd_create(TimerfdClockId::Monotonic, flags)?).map(Self)
+    }
+
+    /// Makes the timer expire after `pause`, which must not be zero.
+    pub(crate) fn set(&self, pause: Duration) -> Outcome<()> {
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: pause.try_into()?,
+        };
+        timerfd_settime(&self.0, TimerfdTimerFlags::empty(), &once)?;
+        Ok(())
+    }
+
+    pub(crate) async fn expired(&self) -> io::Result<()> {
+        // Setting the timer clears its expiration count, so the descriptor need not be read.
+        self.0.readable().await?.clear_ready();
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_open_loop_makes_every_due_call_and_counts_the_wait_for_an_idle_client() {
+        let plan = Plan::open(1000.0, 0.02).without_warm_up();
+        let call = async |(): &mut ()| {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+            Ok(())
+        };
+        let (latencies, _) = block_on(run(&plan, vec![()], call)).unwrap();
+        assert_eq!(latencies.count(), 20);
+        assert!(latencies.max_us() >= 80_000.0);
+    }
 }

@@ -105,12 +105,12 @@ pub(crate) fn measure(
     rate: Option<u32>,
 ) -> Outcome<Latencies> {
     let members = start_members(way, dir, site)?;
-    client::measure(
-        members[0].address,
-        way,
-        Duration::from_secs_f64(seconds),
-        rate,
-    )
+    let mut plan = match rate {
+        Some(rate) => Plan::open(rate.into(), seconds),
+        None => Plan::one_client(seconds),
+    };
+    plan.warm_up = WARM_UP;
+    client::measure(members[0].address, way, &plan)
 }
 
 /// Runs `plan` against unpinned members.

@@ -5,6 +5,7 @@
 //! the files are overwritten cyclically. A batch counts as committed once it is durable in two
 //! files.
 
+use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::bare_ring::zeroed;
 use crate::systems::site::Site;
@@ -66,12 +67,15 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
         .iter_mut()
         .enumerate()
         .for_each(|(at, byte)| *byte = at as u8);
-    let (batch, start) = (Arc::new(batch), Instant::now() + plan.warm_up);
+    let batch = Arc::new(batch);
+    let mut schedule = Schedule::start(plan);
     let (mut begun, mut flushed, mut committed) = (VecDeque::new(), [0_u64; 3], 0);
     let mut latencies = Latencies::new();
     loop {
-        while begun.len() < plan.clients && Instant::now() < start + plan.duration {
-            begun.push_back(Instant::now());
+        while begun.len() < plan.clients
+            && let Some(start) = schedule.take_due(Instant::now())
+        {
+            begun.push_back(start);
             leader.send(Arc::clone(&batch))?;
         }
         let Some(at) = begun.pop_front() else {
@@ -81,7 +85,7 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
         while flushed.iter().filter(|count| **count >= committed).count() < 2 {
             flushed[flushes.recv_timeout(Duration::from_secs(30))??] += 1;
         }
-        if at >= start {
+        if schedule.is_measured(at) {
             latencies.record(at.elapsed());
         }
     }

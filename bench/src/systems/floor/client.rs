@@ -1,58 +1,41 @@
 //! The client of the `floor` benchmark, which sends one frame at a time and times each response.
 
 use super::way::Way;
-use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, WARM_UP, pipelined};
+use super::{FRAME_BYTES, RESPONSE_BYTES, TIMEOUT, pipelined};
+use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Commits against the leader at `address` for `duration`, in an open loop if `rate` is given.
-pub(crate) fn measure(
-    address: SocketAddr,
-    way: &Way,
-    duration: Duration,
-    rate: Option<u32>,
-) -> Outcome<Latencies> {
-    let way = *way;
+/// Runs `plan` against the leader at `address`. A closed loop has one client.
+pub(super) fn measure(address: SocketAddr, way: &Way, plan: &Plan) -> Outcome<Latencies> {
     // Use a new thread, so that its CPU pinning does not carry over to the next configuration.
-    let client = thread::spawn(move || commit_for(address, &way, duration, rate));
-    let latencies = client.join().map_err(|_| "the floor's client panicked")??;
-    Ok(latencies)
+    let joined = thread::scope(|scope| scope.spawn(|| run(address, way, plan)).join());
+    Ok(joined.map_err(|_| "the floor's client panicked")??)
 }
 
-fn commit_for(
-    address: SocketAddr,
-    way: &Way,
-    duration: Duration,
-    rate: Option<u32>,
-) -> io::Result<Latencies> {
+fn run(address: SocketAddr, way: &Way, plan: &Plan) -> io::Result<Latencies> {
     if let Some(cpu) = way.placement.client {
         quorate_ring::pin_to_cpu(cpu)?;
     }
     let mut stream = TcpStream::connect(address)?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
-    if let Some(rate) = rate {
-        let plan = Plan {
-            warm_up: WARM_UP,
-            ..Plan::open(rate.into(), duration.as_secs_f64())
-        };
-        return pipelined::run(stream, &plan).map_err(|error| io::Error::other(error.to_string()));
+    if plan.rate.is_some() {
+        return pipelined::run(stream, plan).map_err(|error| io::Error::other(error.to_string()));
     }
     stream.set_nonblocking(way.spin)?;
     let mut latencies = Latencies::new();
+    let mut schedule = Schedule::start(plan);
     let mut now = Instant::now();
-    let window = now + WARM_UP..now + WARM_UP + duration;
-    for number in 1.. {
-        let start = now;
-        if start >= window.end {
-            break;
-        }
+    let mut number = 0;
+    while let Some(start) = schedule.take_due(now) {
+        number += 1;
         commit(&mut stream, number, start + TIMEOUT)?;
         now = Instant::now();
-        if start >= window.start {
+        if schedule.is_measured(start) {
             latencies.record(now - start);
         }
     }

@@ -1,14 +1,12 @@
 //! A replicated counter on `quorate-engine`. It accepts the same stdin commands as the binaries in
 //! `bench/libraries`.
 
-use crate::measure::tasks::{all, block_on};
-use crate::measure::{Latencies, Outcome};
+use crate::measure::tasks::{self, block_on};
+use crate::measure::{Outcome, Plan};
 use quorate_engine::{Committed, Config, Node, Pending, Save, Snapshot, StateMachine};
 use serde::{Deserialize, Serialize};
-use std::cell::RefCell;
 use std::io::{self, Read};
-use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -82,22 +80,13 @@ fn measure<T: 'static>(
     ms: &str,
     call: impl Fn() -> Pending<T> + Clone + 'static,
 ) -> Outcome<String> {
-    let (start, latencies) = (Instant::now(), Rc::new(RefCell::new(Latencies::new())));
-    let end = start + Duration::from_millis(ms.parse()?);
-    block_on(all((0..in_flight.parse::<usize>()?).map(|_| {
-        let (call, latencies) = (call.clone(), Rc::clone(&latencies));
-        async move {
-            let mut sent = Instant::now();
-            while sent < end {
-                call().await?;
-                let now = Instant::now();
-                latencies.borrow_mut().record(now - sent);
-                sent = now;
-            }
-            Ok(())
-        }
-    })))?;
-    let latencies = latencies.borrow();
+    let plan = Plan::closed(in_flight.parse()?, ms.parse::<f64>()? / 1e3).without_warm_up();
+    let start = Instant::now();
+    let run = tasks::run(&plan, vec![call; plan.clients], async |call| {
+        call().await?;
+        Ok(())
+    });
+    let (latencies, _) = block_on(run)?;
     Ok(serde_json::to_string(&Block {
         count: latencies.count(),
         errors: 0, // an error ends this process
