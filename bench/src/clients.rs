@@ -20,12 +20,43 @@ pub(crate) mod librdkafka;
 pub(crate) mod load;
 pub(crate) mod nats;
 pub(crate) mod nats_keys;
+#[cfg(not(feature = "peers"))]
+mod not_built;
 pub(crate) mod reader;
 pub(crate) mod session;
 pub(crate) mod writers;
 
 use crate::measure::Outcome;
+#[cfg(not(feature = "peers"))]
+pub(crate) use not_built::{etcd_keys, grpc, librdkafka};
 pub(crate) use quorate_testbed::TOPIC;
 
 /// A function that commits one record and blocks until it is acknowledged.
 pub(crate) type CommitOne = Box<dyn FnMut() -> Outcome<()>>;
+
+/// The way in which librdkafka combines records into batches.
+#[derive(Clone, Copy)]
+#[cfg_attr(not(feature = "peers"), allow(dead_code))]
+pub(crate) enum Batching {
+    /// Its default, which waits for further records.
+    Linger,
+    /// `linger.ms=0`, with at most this many batches in flight. Without a limit, every record would
+    /// be sent in its own batch as soon as an earlier record completes.
+    InFlight(u8),
+}
+
+/// The limit of Kafka's Java client.
+pub(crate) const FIVE_BATCHES: Batching = Batching::InFlight(5);
+
+pub(crate) const NOT_BUILT: &str = "\
+    this program was built without the clients of other systems. Build it \
+    with `cargo build --release -p quorate-bench --features peers`";
+
+/// Fails unless this build has the clients of other systems.
+pub(crate) fn require_peers() -> Outcome<()> {
+    if cfg!(feature = "peers") {
+        Ok(())
+    } else {
+        Err(NOT_BUILT.into())
+    }
+}

@@ -211,7 +211,7 @@ fn run(command: Command) -> Outcome<()> {
         Command::Kubernetes(arguments) => kubernetes::run(&arguments),
         Command::Libraries(arguments) => libraries::run(&arguments),
         Command::LibraryNode(arguments) => libraries::node::run(&arguments),
-        Command::Etcd(arguments) => compare::peers::etcd_api(&arguments),
+        Command::Etcd(arguments) => etcd_api::run(&arguments),
         Command::Log(arguments) => log::run(&arguments),
         Command::Open(arguments) => open::run(&arguments),
         Command::Report(arguments) => report::run(&arguments),

@@ -1,9 +1,10 @@
 //! Starts the systems that are measured.
+//!
+//! Each module starts the nodes of one system at a `Site`, and returns a [`Cluster`]. A command
+//! pairs that with one of the `clients` to get a [`Subject`], which can run any plan.
 
 pub(crate) mod aeron;
 pub(crate) mod bare_ring;
-pub(crate) mod default_quorum;
-pub(crate) mod deployment;
 pub(crate) mod disks;
 pub(crate) mod echo;
 pub(crate) mod etcd;
@@ -15,3 +16,27 @@ pub(crate) mod processes;
 pub(crate) mod quorate;
 pub(crate) mod site;
 pub(crate) mod zookeeper;
+
+use crate::measure::sweep::Subject;
+use crate::measure::{Latencies, Outcome, Plan};
+use std::rc::Rc;
+
+/// The running nodes of one system. Dropping the value kills them and deletes their data.
+pub(crate) trait Cluster: 'static {
+    /// Returns the addresses for clients, as `HOST:PORT`.
+    fn servers(&self) -> Vec<String>;
+
+    fn process_ids(&self) -> Vec<u32>;
+
+    /// Pairs the nodes with a `client`. They keep running for as long as the subject exists.
+    fn subject(
+        self: &Rc<Self>,
+        name: &'static str,
+        client: impl Fn(&[String], &Plan) -> Outcome<Latencies> + 'static,
+    ) -> Subject<'static> {
+        let cluster = Rc::clone(self);
+        let mut subject = Subject::new(name, move |plan| client(&cluster.servers(), plan));
+        subject.cpu.nodes = self.process_ids();
+        subject
+    }
+}

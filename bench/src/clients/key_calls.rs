@@ -3,11 +3,8 @@
 use super::TOPIC;
 use crate::measure::tasks::{self, all};
 use crate::measure::{Latencies, Outcome, Plan};
-use crate::systems::quorate::Quorum;
 use bytes::Bytes;
-use quorate_client::{Client, ClientOptions, Condition, KeyError, ListenerKind, Offset, Write};
-use std::any::Any;
-use std::rc::Rc;
+use quorate_client::{Client, ClientBuilder, ClientOptions, Condition, KeyError, Offset, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(crate) const STALE_STORED: &str = "a put with an outdated condition was not refused";
@@ -17,16 +14,6 @@ pub(crate) enum Call {
     Put,
     ConditionalPut,
     Get,
-}
-
-type Load = Box<dyn Fn(Call, &Plan) -> Outcome<Latencies>>;
-
-/// A running three-replica store and the function that generates its load.
-pub(crate) struct System {
-    pub(crate) processes: Vec<u32>,
-    pub(crate) run: Load,
-    /// A handle that keeps the replicas running until it is dropped.
-    pub(crate) _nodes: Rc<dyn Any>,
 }
 
 /// A connection to a key-value store. A version is an offset or a revision.
@@ -119,17 +106,12 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
     Ok(latencies)
 }
 
-pub(crate) async fn connect(quorum: &Quorum) -> Outcome<Client> {
-    let mut servers = Vec::new();
-    for server in quorum.servers() {
-        let (host, port) = server.split_once(':').ok_or("an address has no port")?;
-        servers.push((host.to_owned(), port.parse()?));
-    }
+pub(crate) async fn connect(servers: &[String]) -> Outcome<Client> {
     let options = ClientOptions {
         topic: TOPIC.to_owned(),
         ..ClientOptions::default()
     };
-    let builder = Client::builder(&servers, ListenerKind::Client);
+    let builder = ClientBuilder::new(servers.join(","));
     Ok(builder.options(options).connect().await?)
 }
 

@@ -30,6 +30,13 @@ pub(crate) struct Leader {
     pub(crate) security: ClientSecurity,
 }
 
+impl Leader {
+    /// Returns the leader's position among voters whose IDs count from 1.
+    pub(crate) fn index(&self) -> usize {
+        self.id as usize - 1
+    }
+}
+
 /// Polls `servers` until one of them reports the leader of `topic`, or a timeout expires.
 pub(crate) fn find(servers: &[String], topic: &str) -> Outcome<Leader> {
     find_with(servers, topic, &ClientSecurity::default())

@@ -1,6 +1,6 @@
 //! A load generator built on librdkafka, used against both Kafka and Quorate.
 
-use super::{CommitOne, TOPIC};
+use super::{Batching, CommitOne, TOPIC};
 use crate::measure::pacing::{self, Transport};
 use crate::measure::{Latencies, Outcome, Plan};
 use rdkafka::admin::{AdminClient, AdminOptions, NewTopic, TopicReplication};
@@ -78,37 +78,22 @@ pub(crate) fn create_topic(
     }
 }
 
-/// Runs `plan` with `linger.ms=0`.
-pub(crate) fn run(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
-    // Use the Java client's limit. Without a limit, every record is sent in its own batch as soon
-    // as an earlier record completes.
-    run_with_limit(servers, topic, plan, 5)
-}
-
-/// Works like [`run`], with at most `requests` batches in flight.
-pub(crate) fn run_with_limit(
+/// Runs `plan` against `topic`.
+pub(crate) fn run(
     servers: &[String],
     topic: &str,
+    batching: Batching,
     plan: &Plan,
-    requests: u8,
 ) -> Outcome<Latencies> {
-    let mut config = without_linger(servers);
-    config.set("max.in.flight", requests.to_string());
-    produce(&config, topic, plan)
-}
-
-/// Runs `plan` as a closed loop with librdkafka's default batching.
-pub(crate) fn batched(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
-    // Exclude the initial burst that fills librdkafka's queue.
-    let plan = Plan {
-        warm_up: Duration::from_millis(500),
-        ..plan.clone()
+    let config = match batching {
+        Batching::Linger => config(servers),
+        Batching::InFlight(requests) => {
+            let mut config = without_linger(servers);
+            config.set("max.in.flight", requests.to_string());
+            config
+        }
     };
-    produce(&config(servers), topic, &plan)
-}
-
-fn produce(config: &ClientConfig, topic: &str, plan: &Plan) -> Outcome<Latencies> {
-    let mut load = Load::new(config, topic, plan.record_size)?;
+    let mut load = Load::new(&config, topic, plan.record_size)?;
     // The first record also pays for connecting and leader discovery, so it is not measured.
     load.commit()?;
     pacing::run(&mut load, plan)

@@ -3,7 +3,7 @@
 //! A load can follow a change of the leader. It then sends its open commits again, and their
 //! latency includes the election.
 
-use super::leader::{Leader, split_address};
+use super::leader::{self, Leader, split_address};
 use super::session::{Committed, ResponseError, Session};
 use crate::measure::pacing::Schedule;
 use crate::measure::{Latencies, Outcome, Plan};
@@ -78,6 +78,11 @@ fn latencies_of(commits: &[Commit]) -> Latencies {
         latencies.record(commit.latency);
     }
     latencies
+}
+
+/// Runs `plan` on the leader of `topic` among `servers`, and follows the leader if it changes.
+pub(crate) fn run_on(servers: &[String], topic: &str, plan: &Plan) -> Outcome<Latencies> {
+    run_through_elections(&|| leader::find(servers, topic), plan)
 }
 
 /// Works like [`run`], but calls `find` again whenever the leader is lost.

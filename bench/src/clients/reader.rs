@@ -3,10 +3,9 @@
 
 use crate::measure::Outcome;
 use quorate_client as client;
-use quorate_client::{Client, ClientError, ClientOptions, OffsetSpec};
+use quorate_client::{Client, ClientBuilder, ClientError, ClientOptions, OffsetSpec};
 use quorate_format::{BatchBuilder, NewRecord, batches};
 use quorate_raft::Offset;
-use quorate_wire::ListenerKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
@@ -26,20 +25,13 @@ pub(crate) struct Reader {
     thread: JoinHandle<Result<(), ClientError>>,
 }
 
-/// Parses `HOST:PORT` into a host and a port.
-fn split(address: &str) -> Option<(String, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    Some((host.to_owned(), port.parse().ok()?))
-}
-
 async fn connect(servers: &[String], topic: &str) -> Result<Client, ClientError> {
-    let bootstrap: Vec<(String, u16)> = servers.iter().filter_map(|one| split(one)).collect();
     let options = ClientOptions {
         client_id: "quorate-bench".to_owned(),
         topic: topic.to_owned(),
         ..ClientOptions::default()
     };
-    Client::builder(&bootstrap, ListenerKind::Client)
+    ClientBuilder::new(servers.join(","))
         .options(options)
         .connect()
         .await

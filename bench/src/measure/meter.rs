@@ -46,22 +46,6 @@ impl Meter {
         Ok(Meter { servers, disk })
     }
 
-    /// Waits up to a few seconds for the servers to stop writing, so that their background work
-    /// does not affect the next measurement.
-    pub(crate) fn wait_until_idle(&self) -> Outcome<()> {
-        let written = || bytes_written(self.servers.iter().copied());
-        let end = Instant::now() + TIMEOUT;
-        let mut before = written()?;
-        loop {
-            thread::sleep(IDLE_PERIOD);
-            let now = written()?;
-            if now == before || Instant::now() > end {
-                return Ok(());
-            }
-            before = now;
-        }
-    }
-
     pub(crate) fn read(&self) -> Outcome<Usage> {
         let cpu = |process: &u32| cpu_s(&process.to_string());
         let stat = fs::read_to_string(&self.disk)?;
@@ -77,15 +61,38 @@ impl Meter {
     }
 }
 
+/// Flushes the file system of `dir` and waits for `servers` to become idle, so that their late
+/// writes do not disturb the next run.
+pub(crate) fn settle(servers: &[u32], dir: &Path) -> Outcome<()> {
+    rustix::fs::syncfs(fs::File::open(dir)?)?;
+    wait_until_idle(servers)
+}
+
+/// Waits up to a few seconds for the servers to stop writing, so that their background work
+/// does not affect the next measurement.
+pub(crate) fn wait_until_idle(servers: &[u32]) -> Outcome<()> {
+    let written = || bytes_written(servers);
+    let end = Instant::now() + TIMEOUT;
+    let mut before = written()?;
+    loop {
+        thread::sleep(IDLE_PERIOD);
+        let now = written()?;
+        if now == before || Instant::now() > end {
+            return Ok(());
+        }
+        before = now;
+    }
+}
+
 /// Returns the total number of bytes that `processes` have written to storage.
-pub(crate) fn bytes_written(processes: impl Iterator<Item = u32>) -> io::Result<u64> {
+pub(crate) fn bytes_written(processes: &[u32]) -> io::Result<u64> {
     let of_one = |process| {
         let counters = fs::read_to_string(format!("/proc/{process}/io"))?;
         let mut lines = counters.lines();
         let written = lines.find_map(|line| line.strip_prefix("write_bytes: "));
         Ok(written.and_then(|bytes| bytes.parse().ok()).unwrap_or(0))
     };
-    processes.map(of_one).sum()
+    processes.iter().map(of_one).sum()
 }
 
 /// Finds the first line of `text` that starts with `name`, and parses the number that follows.

@@ -76,6 +76,11 @@ impl<'a> Subject<'a> {
             .to_owned()
     }
 
+    /// Runs `plan`, and adds the name of the system to any error.
+    pub(crate) fn measure(&self, plan: &Plan) -> Outcome<Latencies> {
+        (self.run)(plan).map_err(|error| format!("{}: {error}", self.name()).into())
+    }
+
     /// Names the process that generates the load, for a client that does not run in this one.
     pub(crate) fn with_client_process(mut self, process: u32) -> Self {
         self.cpu.client = Some(process);

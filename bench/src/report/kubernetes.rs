@@ -11,6 +11,7 @@ use crate::commands::comparisons::kubernetes::arguments::System;
 use crate::commands::comparisons::kubernetes::figures::Figures;
 use crate::measure::Outcome;
 use crate::measure::table::{read_rows, write_rows};
+use crate::systems::etcd;
 use clap::ValueEnum;
 use parts::{Part, SYSTEMS};
 use std::fs;
@@ -33,7 +34,10 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     };
     let due = Vec::from_iter(Part::value_variants().iter().copied().filter(is_wanted));
     if !due.is_empty() {
-        check_programs(report)?;
+        // A missing binary must not be reported as a failure of that system.
+        for system in SYSTEMS {
+            etcd::program(system.name(), &arguments.peers_dir)?;
+        }
     }
     for part in due {
         let searched = read_rows(&report.file_path(&Part::SearchDisk.name(), "csv"))?;
@@ -60,21 +64,6 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rows = |part: &Part| Ok((*part, read_rows(&report.file_path(&part.name(), "csv"))?));
     let parts = Part::value_variants().iter().map(rows);
     page::write(report, &parts.collect::<Outcome<Vec<_>>>()?, &origins)
-}
-
-/// Checks that the required binaries exist, so that a missing one is not reported as a failure of
-/// that system.
-fn check_programs(report: &Report<'_>) -> Outcome<()> {
-    if !cfg!(feature = "peers") {
-        return Err("this report needs a build with `--features peers`".into());
-    }
-    crate::systems::processes::peer_file(&report.arguments.peers_dir, "etcd")?;
-    let ours = std::env::current_exe()?.with_file_name("quorate-etcd");
-    let advice = "Build it with `cargo build --release -p quorate-etcd`";
-    match ours.exists() {
-        true => Ok(()),
-        false => Err(format!("{} does not exist. {advice}", ours.display()).into()),
-    }
 }
 
 /// Runs the sizes that passed the short search, from the largest down, until one holds.

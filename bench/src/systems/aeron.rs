@@ -1,11 +1,12 @@
 //! Starts three nodes of Aeron Cluster and their client. `bench/peers/aeron` has the settings.
 
+use super::Cluster;
 use super::java::{self, Generator};
 use super::processes::Processes;
 use super::site::Site;
+use crate::measure::Outcome;
 use crate::measure::names::AERON;
 use crate::measure::sweep::Subject;
-use crate::measure::{Outcome, Plan};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,13 +21,9 @@ const FLAGS: [&str; 4] = [
 /// The time after the last record until the nodes stop spinning. See `Scheduler.java`.
 const SPIN_TIME: Duration = Duration::from_millis(200);
 
-pub(crate) fn start(
-    peers: &Path,
-    dir: &Path,
-    site: &Site,
-) -> Outcome<(Processes, Vec<Subject<'static>>)> {
+pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
     let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
-    let mut nodes = Processes::new(dir)?;
+    let mut nodes = Processes::new(&site.parent)?;
     let base_port = nodes.cluster.base_port().to_string();
     for index in 0..3 {
         let name = format!("aeron-{index}");
@@ -50,17 +47,17 @@ pub(crate) fn start(
     client
         .arg(&base_port)
         .arg(shared_memory.path().join("client"));
-    let client = Rc::new((Generator::start(client, dir)?, shared_memory));
+    let client = Rc::new((Generator::start(client, &site.parent)?, shared_memory));
     let process = client.0.process();
+    let nodes = Rc::new(nodes);
     let subjects = [(1, "(one thread)"), (2, "(two threads)")].map(|(threads, variant)| {
         let client = Rc::clone(&client);
-        let run = move |plan: &Plan| {
-            client
-                .0
-                .run(plan, threads)
-                .inspect(|_| std::thread::sleep(SPIN_TIME))
-        };
-        Subject::new(AERON, run)
+        let subject = nodes.subject(AERON, move |_, plan| {
+            let latencies = client.0.run(plan, threads)?;
+            std::thread::sleep(SPIN_TIME);
+            Ok(latencies)
+        });
+        subject
             .variant(variant, |_| true)
             .with_client_process(process)
     });

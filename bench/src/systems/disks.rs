@@ -1,5 +1,6 @@
 //! Three volumes, real or modelled, and their traffic.
 
+use super::site::Site;
 use crate::measure::Outcome;
 use quorate_engine::start::flush_probe::device_of;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
@@ -92,8 +93,13 @@ impl Volumes {
         })
     }
 
-    pub(crate) fn paths(&self) -> Vec<PathBuf> {
-        self.dirs.iter().map(|dir| dir.path().into()).collect()
+    /// Returns a site on these volumes, with a round trip of `round_trip_us` between the nodes.
+    pub(crate) fn site(&self, parent: &Path, round_trip_us: u64) -> Site {
+        Site {
+            parent: parent.to_owned(),
+            volumes: self.dirs.iter().map(|dir| dir.path().into()).collect(),
+            delay: Duration::from_micros(round_trip_us) / 2,
+        }
     }
 
     /// Flushes each volume's dirty pages and returns its I/O counters.

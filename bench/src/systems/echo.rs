@@ -5,6 +5,7 @@
 
 mod server;
 
+use super::Cluster;
 use crate::clients::leader::Leader;
 use crate::clients::session::Topic;
 use crate::measure::Outcome;
@@ -37,10 +38,6 @@ impl Echo {
         }
     }
 
-    pub(crate) fn process(&self) -> u32 {
-        self.child.id()
-    }
-
     /// Returns the echo server as a target for the load generator. The server accepts any topic.
     pub(crate) fn leader(&self) -> Leader {
         let topic = Topic {
@@ -54,5 +51,15 @@ impl Echo {
             topic,
             security: Default::default(),
         }
+    }
+}
+
+impl Cluster for Echo {
+    fn servers(&self) -> Vec<String> {
+        vec![self.address.clone()]
+    }
+
+    fn process_ids(&self) -> Vec<u32> {
+        vec![self.child.id()]
     }
 }

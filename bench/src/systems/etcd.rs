@@ -1,64 +1,100 @@
-//! Starts a three-member etcd cluster with default settings.
+//! Starts members of etcd or of `quorate-etcd`, which take the same flags.
 
 use super::processes::{Processes, peer_file};
 use super::site::Site;
-use crate::measure::Outcome;
-use std::path::Path;
+use crate::clients::{grpc, require_peers};
+use crate::measure::{Outcome, names};
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The offset from a member's client port to its peer port.
-const PEER_PORT_DISTANCE: u16 = 10;
+const PEER_PORT_DISTANCE: u16 = 100;
 
-/// The client port of the first member.
-pub(crate) const BASE_PORT: u16 = 32_379;
+/// The flags of a comparison. The quota is large because nothing compacts the history.
+const FLAGS: [&str; 2] = ["--log-level=error", "--quota-backend-bytes=4294967296"];
 
-const MEMBERS: u16 = 3;
-
-/// Starts the etcd members, and returns their processes and client addresses (`HOST:PORT`).
-pub(crate) fn start(peers: &Path, parent: &Path, site: &Site) -> Outcome<(Processes, Vec<String>)> {
-    start_program(
-        &peer_file(peers, "etcd")?,
-        Processes::new(parent)?,
-        BASE_PORT,
-        site,
-    )
+/// Returns the binary of `name`, which is [`names::ETCD`] or [`names::QUORATE_ETCD`].
+pub(crate) fn program(name: &str, peers: &Path) -> Outcome<PathBuf> {
+    require_peers()?;
+    if name == names::ETCD {
+        return peer_file(peers, name);
+    }
+    let program = std::env::current_exe()?.with_file_name(name);
+    if !program.exists() {
+        let advice = "Build it with `cargo build --release -p quorate-etcd`";
+        return Err(format!("{} does not exist. {advice}", program.display()).into());
+    }
+    Ok(program)
 }
 
-/// Starts three members of any binary that accepts etcd's flags, and returns their processes and
-/// client addresses.
-pub(crate) fn start_program(
-    program: &Path,
-    mut processes: Processes,
-    base_port: u16,
-    site: &Site,
-) -> Outcome<(Processes, Vec<String>)> {
-    let ports = base_port..base_port + MEMBERS;
-    let distant = ports
-        .clone()
-        .map(|port| site.peer_address(port + PEER_PORT_DISTANCE));
-    let distant = distant.collect::<Result<Vec<_>, _>>()?;
-    let members =
-        (ports.clone().zip(&distant)).map(|(port, peer)| format!("m{port}=http://{peer}"));
-    let members = members.collect::<Vec<_>>().join(",");
-    for (index, port) in ports.clone().enumerate() {
-        let client = format!("http://127.0.0.1:{port}");
-        let peer = format!("http://127.0.0.1:{}", port + PEER_PORT_DISTANCE);
-        let name = format!("m{port}");
+/// Starts three members of the system `name`, and waits for their leader.
+pub(crate) fn start(name: &str, peers: &Path, site: &Site) -> Outcome<Processes> {
+    let program = program(name, peers)?;
+    let mut nodes = Processes::new(&site.parent)?;
+    let members = (0..3).map(|number| Member::new(&nodes, site, number, number.into()));
+    let members = members.collect::<Outcome<Vec<_>>>()?;
+    for member in &members {
+        let mut command = member.command(&program, &members, &member.data_dir(&nodes, site));
+        command.args(FLAGS);
+        nodes.start(command)?;
+        nodes.servers.push(member.address());
+    }
+    grpc::wait_for_leader(&nodes.servers)?;
+    Ok(nodes)
+}
+
+/// The name, the addresses and the volume of one member.
+#[derive(Clone, Copy)]
+pub(crate) struct Member {
+    /// The member's index in the process list, which also determines its name and ports.
+    pub(crate) number: u16,
+    pub(crate) volume: usize,
+    pub(crate) peer_port: u16,
+    /// The peer address advertised to the other members, which may be that of a relay.
+    peer: SocketAddr,
+}
+
+impl Member {
+    pub(crate) fn new(nodes: &Processes, site: &Site, number: u16, volume: usize) -> Outcome<Self> {
+        let peer_port = nodes.cluster.base_port() + number + PEER_PORT_DISTANCE;
+        Ok(Self {
+            number,
+            volume,
+            peer_port,
+            peer: site.peer_address(peer_port)?,
+        })
+    }
+
+    pub(crate) fn name(self) -> String {
+        format!("m{}", self.number)
+    }
+
+    pub(crate) fn address(self) -> String {
+        format!("127.0.0.1:{}", self.peer_port - PEER_PORT_DISTANCE)
+    }
+
+    pub(crate) fn peer_url(self) -> String {
+        format!("http://{}", self.peer)
+    }
+
+    pub(crate) fn data_dir(self, nodes: &Processes, site: &Site) -> PathBuf {
+        site.dir(self.volume, nodes.directory()).join(self.name())
+    }
+
+    /// Returns the command that runs this member in a cluster of `all`.
+    pub(crate) fn command(self, program: &Path, all: &[Self], data_dir: &Path) -> Command {
+        let cluster = Vec::from_iter(all.iter().map(|one| one.name() + "=" + &one.peer_url()));
+        let client = format!("http://{}", self.address());
+        let peer = format!("http://127.0.0.1:{}", self.peer_port);
         let mut command = Command::new(program);
-        command.args(["--name", &name, "--log-level", "error"]);
-        // No benchmark compacts the history.
-        command.arg("--quota-backend-bytes=4294967296");
-        command.args(["--initial-cluster", &members]);
+        command.args(["--name", &self.name()]);
+        command.arg("--data-dir").arg(data_dir);
         command.args(["--listen-client-urls", &client]);
         command.args(["--advertise-client-urls", &client]);
         command.args(["--listen-peer-urls", &peer]);
-        let advertised = format!("http://{}", distant[index]);
-        command.args(["--initial-advertise-peer-urls", &advertised]);
+        command.args(["--initial-advertise-peer-urls", &self.peer_url()]);
+        command.args(["--initial-cluster", &cluster.join(",")]);
         command
-            .arg("--data-dir")
-            .arg(site.dir(index, processes.directory()).join(&name));
-        processes.start(command)?;
     }
-    let endpoints = ports.map(|port| format!("127.0.0.1:{port}"));
-    Ok((processes, endpoints.collect()))
 }

@@ -19,7 +19,8 @@ mod quorum;
 pub(crate) mod way;
 
 use super::site::Site;
-use crate::measure::{Latencies, Outcome, Plan};
+use crate::measure::sweep::Subject;
+use crate::measure::{Latencies, Outcome, Plan, names};
 use quorate_testbed::Process;
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, ErrorKind};
@@ -93,18 +94,17 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
 
 /// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
 /// disk, the configuration hardly matters.
-pub(crate) fn measure_at(dir: &Path, site: &Site, seconds: f64) -> Outcome<Latencies> {
-    measure(&way::all(1)[0], dir, site, seconds, None)
+pub(crate) fn measure_at(site: &Site, seconds: f64) -> Outcome<Latencies> {
+    measure(&way::all(1)[0], site, seconds, None)
 }
 
 pub(crate) fn measure(
     way: &Way,
-    dir: &Path,
     site: &Site,
     seconds: f64,
     rate: Option<u32>,
 ) -> Outcome<Latencies> {
-    let members = start_members(way, dir, site)?;
+    let members = start_members(way, site)?;
     let mut plan = match rate {
         Some(rate) => Plan::open(rate.into(), seconds),
         None => Plan::one_client(seconds),
@@ -113,28 +113,40 @@ pub(crate) fn measure(
     client::measure(members[0].address, way, &plan)
 }
 
-/// Runs `plan` against unpinned members.
-pub(crate) fn run_plan(engine: Engine, dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
-    let members = start_members(
-        &Way {
-            engine,
-            ..way::all(1)[0]
-        },
-        dir,
-        site,
-    )?;
-    pipelined::run(TcpStream::connect(members[0].address)?, plan)
+/// Returns a floor that starts new, unpinned members for each run.
+pub(crate) fn subject(engine: Engine, site: &Site) -> Subject<'static> {
+    let site = site.clone();
+    let way = Way {
+        engine,
+        ..way::all(1)[0]
+    };
+    Subject::new(names::FLOOR, move |plan| {
+        let members = start_members(&way, &site)?;
+        pipelined::run(TcpStream::connect(members[0].address)?, plan)
+    })
 }
 
 /// Starts the three members, and returns the leader first.
-fn start_members(way: &Way, dir: &Path, site: &Site) -> Outcome<[Member; 3]> {
-    let follower = |index| Member::start(way, way.placement.followers, site.dir(index, dir), &[]);
+fn start_members(way: &Way, site: &Site) -> Outcome<[Member; 3]> {
+    let follower = |index| {
+        Member::start(
+            way,
+            way.placement.followers,
+            site.dir(index, &site.parent),
+            &[],
+        )
+    };
     let (first, second) = (follower(1)?, follower(2)?);
     let addresses = [
         site.peer_address(first.address.port())?,
         site.peer_address(second.address.port())?,
     ];
-    let leader = Member::start(way, way.placement.leader, site.dir(0, dir), &addresses)?;
+    let leader = Member::start(
+        way,
+        way.placement.leader,
+        site.dir(0, &site.parent),
+        &addresses,
+    )?;
     Ok([leader, first, second])
 }
 

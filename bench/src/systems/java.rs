@@ -1,5 +1,6 @@
 //! Starts the JVMs of Aeron and ZooKeeper, and talks to `bench/peers/Generator.java`.
 
+use super::Cluster;
 use super::processes::{Processes, peer_file, poll_with_pause};
 use crate::measure::meter::all_run;
 use crate::measure::{Latencies, Outcome, Plan};
@@ -37,9 +38,11 @@ pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -
 
 /// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
 pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
-    poll_with_pause(START_LIMIT, START_POLL, || match all_run(&nodes.ids()) {
-        true => poll().map(Some),
-        false => Some(None),
+    poll_with_pause(START_LIMIT, START_POLL, || {
+        match all_run(&nodes.process_ids()) {
+            true => poll().map(Some),
+            false => Some(None),
+        }
     })?
 }
 
@@ -54,7 +57,7 @@ impl Generator {
     }
 
     pub(crate) fn process(&self) -> u32 {
-        self.0.borrow().ids()[0]
+        self.0.borrow().process_ids()[0]
     }
 
     pub(crate) fn run(&self, plan: &Plan, threads: usize) -> Outcome<Latencies> {

@@ -1,11 +1,13 @@
 //! Starts three Kafka nodes, each of which is both a broker and a controller.
 
-use super::processes::{Processes, peer_file};
+use super::processes::{Processes, output_of, peer_file};
 use super::site::Site;
+use crate::clients::{librdkafka, require_peers};
 use crate::measure::Outcome;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::rc::Rc;
 
 /// The client port of the first broker. Its controller port is higher by [`CONTROLLER_DISTANCE`].
 const BASE_PORT: u16 = 32_191;
@@ -33,10 +35,15 @@ pub(crate) fn java(peers: &Path, heap: &str, class: &str) -> Outcome<Command> {
     Ok(command)
 }
 
-/// Starts the Kafka nodes, and returns their processes and client addresses (`HOST:PORT`). Startup
-/// takes about 30 seconds.
-pub(crate) fn start(peers: &Path, parent: &Path, site: &Site) -> Outcome<(Processes, Vec<String>)> {
-    let mut processes = Processes::new(parent)?;
+/// The topic that flushes every message.
+pub(crate) const FLUSHED: &str = "flushed";
+/// The topic with Kafka's defaults.
+pub(crate) const UNFLUSHED: &str = "unflushed";
+
+/// Starts the nodes and creates `topics`, which takes about 30 seconds.
+pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Processes>> {
+    require_peers()?;
+    let mut processes = Processes::new(&site.parent)?;
     let ports = BASE_PORT..BASE_PORT + NODES;
     let voters = (1..).zip(ports.clone()).map(|(id, port)| {
         let port = port + CONTROLLER_DISTANCE;
@@ -66,15 +73,15 @@ pub(crate) fn start(peers: &Path, parent: &Path, site: &Site) -> Outcome<(Proces
         fs::write(&config, text)?;
         let mut format = java(peers, HEAP, "kafka.tools.StorageTool")?;
         format.args(["format", "-t", CLUSTER_ID, "-c"]).arg(&config);
-        let output = format.output().map_err(|error| format!("java: {error}"))?;
-        if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            return Err(format!("Kafka's storage tool failed: {}", said.trim()).into());
-        }
+        output_of(&mut format).map_err(|error| format!("Kafka's storage tool: {error}"))?;
         let mut node = java(peers, HEAP, "kafka.Kafka")?;
         node.arg(&config);
         processes.start(node)?;
     }
-    let servers = ports.map(|port| format!("127.0.0.1:{port}"));
-    Ok((processes, servers.collect()))
+    processes.servers = ports.map(|port| format!("127.0.0.1:{port}")).collect();
+    for &topic in topics {
+        let flush_messages = (topic == FLUSHED).then_some("1");
+        librdkafka::create_topic(&processes.servers, topic, flush_messages)?;
+    }
+    Ok(Rc::new(processes))
 }

@@ -3,21 +3,19 @@
 use super::processes::{Processes, peer_file};
 use super::site::Site;
 use crate::clients::nats::{PORTS, Stream, leader_port};
+use crate::clients::require_peers;
 use crate::measure::Outcome;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::rc::Rc;
 
 const PEER_PORT_DISTANCE: u16 = 10;
 
-pub(crate) fn start(
-    peers: &Path,
-    parent: &Path,
-    site: &Site,
-    stream: &Stream,
-) -> Outcome<Processes> {
+pub(crate) fn start(peers: &Path, site: &Site, stream: &Stream) -> Outcome<Rc<Processes>> {
+    require_peers()?;
     let program = peer_file(peers, "nats-server")?;
-    let mut processes = Processes::new(parent)?;
+    let mut processes = Processes::new(&site.parent)?;
     let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
     let distant = PORTS
         .iter()
@@ -44,5 +42,5 @@ pub(crate) fn start(
         processes.start(command)?;
     }
     leader_port(stream)?;
-    Ok(processes)
+    Ok(Rc::new(processes))
 }

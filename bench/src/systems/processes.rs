@@ -1,7 +1,8 @@
 //! Manages the child processes and data directories of the compared systems.
 
+use super::Cluster;
 use crate::measure::Outcome;
-use quorate_testbed::{Cluster, poll_until};
+use quorate_testbed::poll_until;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 /// The nodes of one system, numbered from 0 in start order. Dropping this value kills them and
 /// deletes their directory.
 pub(crate) struct Processes {
-    pub(crate) cluster: Cluster,
+    pub(crate) cluster: quorate_testbed::Cluster,
+    pub(super) servers: Vec<String>,
     commands: Vec<Command>,
 }
 
@@ -21,7 +23,8 @@ impl Processes {
     pub(crate) fn new(parent: &Path) -> Outcome<Processes> {
         fs::create_dir_all(parent).map_err(|error| format!("{}: {error}", parent.display()))?;
         Ok(Processes {
-            cluster: Cluster::temporary(parent, "node-", None)?,
+            cluster: quorate_testbed::Cluster::temporary(parent, "node-", None)?,
+            servers: Vec::new(),
             commands: Vec::new(),
         })
     }
@@ -69,9 +72,15 @@ impl Processes {
         self.commands.push(command);
         Ok(())
     }
+}
+
+impl Cluster for Processes {
+    fn servers(&self) -> Vec<String> {
+        self.servers.clone()
+    }
 
     /// Returns the process IDs in start order, including those of nodes that have exited.
-    pub(crate) fn ids(&self) -> Vec<u32> {
+    fn process_ids(&self) -> Vec<u32> {
         let nodes = self.cluster.running().into_iter();
         nodes.filter_map(|id| self.cluster.process(id)).collect()
     }

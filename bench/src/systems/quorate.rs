@@ -1,20 +1,27 @@
-//! Runs a local quorum for benchmarks, and injects and reverts faults such as kills and partitions.
+//! Starts Quorate on this machine, as a [`Setup`] describes it.
+//!
+//! A [`Quorum`] is formatted with a known flush method, and can inject and revert faults such as
+//! kills and partitions. [`start_with_defaults`] runs what a user gets from `quorate start`, with
+//! the same command lines that `hosts` sends to other machines.
 
-use super::processes::poll_with_pause;
-use crate::clients::TOPIC;
+use super::Cluster;
+use super::processes::{Processes, output_of, poll_with_pause};
 use crate::clients::leader::{self, Leader};
-use crate::measure::Outcome;
+use crate::clients::{TOPIC, load};
 use crate::measure::machine::io_engine;
 use crate::measure::meter::bytes_written;
+use crate::measure::{Outcome, Plan};
 use quorate_dev::certs::Authority;
 use quorate_engine::start::flush_probe::{MEASURED, probe};
 use quorate_security::ClientSecurity;
-use quorate_testbed::{Network, Process, Voters, Way, poll_until};
+use quorate_testbed::{Network, Process, Voters, Way, own_quorate, poll_until};
 use quorate_wire::describe_quorum::DescribeQuorumPartitionResponse;
 use rustix::process::{Pid, Signal};
 use std::io::{self, Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::rc::Rc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -109,6 +116,19 @@ impl<'a> Setup<'a> {
             is_encrypted: false,
         }
     }
+
+    pub(crate) fn unpinned(mut self) -> Self {
+        self.is_unpinned = true;
+        self
+    }
+
+    /// Returns the directory in which [`start_with_defaults`] keeps the data of voter `index`.
+    pub(crate) fn data_dir(&self, nodes: &Processes, index: usize) -> PathBuf {
+        let volume = self.volumes.get(index).map(PathBuf::as_path);
+        volume
+            .unwrap_or(nodes.directory())
+            .join(format!("voter-{index}"))
+    }
 }
 
 /// A running quorum whose processes are killed on drop.
@@ -193,12 +213,6 @@ impl Quorum {
         let voters = self.voters();
         let address = |id| format!("127.0.0.1:{}", voters.port(id));
         voters.ids().map(|id| (id, address(id))).collect()
-    }
-
-    /// Returns the client addresses of the voters.
-    pub(crate) fn servers(&self) -> Vec<String> {
-        let addresses = self.addresses().into_iter();
-        addresses.map(|(_, address)| address).collect()
     }
 
     /// Waits for a leader and returns its connection details.
@@ -292,8 +306,7 @@ impl Quorum {
         let mut written = None;
         loop {
             let leader = self.wait_until_stable()?;
-            let voters = self.processes().into_iter();
-            let now = bytes_written(voters.map(|(_, process)| process))?;
+            let now = bytes_written(&self.process_ids())?;
             if written == Some(now) || Instant::now() > end {
                 return Ok(leader);
             }
@@ -343,11 +356,7 @@ impl Quorum {
     /// Runs a `quorate quorum` subcommand against this quorum.
     pub(crate) fn change(&self, arguments: &[&str]) -> Outcome<()> {
         let command = [&["quorum"], arguments].concat();
-        let output = self.voters().client(&command).output()?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).into()),
-        }
+        output_of(&mut self.voters().client(&command)).map(drop)
     }
 
     pub(crate) fn switch_conditions_on(&self) -> Outcome<()> {
@@ -479,6 +488,17 @@ fn best_flush_method(dir: &Path) -> Outcome<String> {
     Ok(found?.method)
 }
 
+impl Cluster for Quorum {
+    fn servers(&self) -> Vec<String> {
+        let addresses = self.addresses().into_iter();
+        addresses.map(|(_, address)| address).collect()
+    }
+
+    fn process_ids(&self) -> Vec<u32> {
+        self.processes().into_iter().map(|(_, id)| id).collect()
+    }
+}
+
 impl Drop for Quorum {
     fn drop(&mut self) {
         self.voters = None;
@@ -488,4 +508,92 @@ impl Drop for Quorum {
             let _ = fs::remove_dir_all(&self.directory);
         }
     }
+}
+
+/// The client address of each voter. Its peers use the next port.
+pub(crate) struct Addresses(pub(crate) [SocketAddr; 3]);
+
+impl Addresses {
+    pub(crate) fn servers(&self) -> Vec<String> {
+        self.0.iter().map(SocketAddr::to_string).collect()
+    }
+
+    pub(crate) fn leader(&self) -> Outcome<Leader> {
+        leader::find(&self.servers(), TOPIC)
+    }
+
+    pub(crate) fn peer(&self, index: usize) -> SocketAddr {
+        SocketAddr::new(self.0[index].ip(), self.0[index].port() + 1)
+    }
+
+    /// Returns the arguments of `quorate` that start the voter at `index`, except for `--dir`.
+    pub(crate) fn start_arguments(&self, index: usize, settings: &[String]) -> Vec<String> {
+        let voters = [0, 1, 2].map(|index| format!("{}@{}", index + 1, self.peer(index)));
+        let mut arguments = vec![
+            "start".to_owned(),
+            format!("--id={}", index + 1),
+            format!("--voters={}", voters.join(",")),
+            format!("--listen={}", self.0[index]),
+            "--set=admin.listener=none".to_owned(),
+        ];
+        arguments.extend(settings.iter().map(|setting| format!("--set={setting}")));
+        arguments
+    }
+
+    /// Returns the arguments of `quorate` for a `quorum` command.
+    pub(crate) fn quorum_arguments(&self, words: &str) -> Vec<String> {
+        let peers = [0, 1, 2]
+            .map(|index| self.peer(index).to_string())
+            .join(",");
+        let line = format!("quorum {words} --bootstrap-controller={peers}");
+        line.split(' ').map(str::to_owned).collect()
+    }
+
+    /// Returns the arguments of `quorate` that switch retention on, which excludes conditions.
+    pub(crate) fn retention_arguments(&self, bytes: u64) -> Vec<String> {
+        self.quorum_arguments(&format!(
+            "policy --set=conditions=off --set=cleanup.policy=delete --set=retention.bytes={bytes}"
+        ))
+    }
+}
+
+/// Starts three voters with `quorate start`, and with the program, directories and settings of
+/// `setup`. A relay adds the one-way `delay` between the clients and each voter.
+pub(crate) fn start_with_defaults(
+    setup: &Setup<'_>,
+    delay: Duration,
+    retention_bytes: Option<u64>,
+) -> Outcome<Rc<Processes>> {
+    let program = match setup.program {
+        Some(program) => program.to_owned(),
+        None => own_quorate()?,
+    };
+    let command = |arguments: Vec<String>| {
+        let mut command = Command::new(&program);
+        // Variables such as QUORATE_CONFIG would replace the defaults.
+        command.env_clear().args(arguments);
+        command
+    };
+    let mut nodes = Processes::new(setup.parent)?;
+    let base_port = nodes.cluster.base_port();
+    let addresses = Addresses([0, 2, 4].map(|offset| ([127, 0, 0, 1], base_port + offset).into()));
+    nodes.servers = addresses.servers();
+    for (index, address) in addresses.0.iter().enumerate() {
+        let mut voter = command(addresses.start_arguments(index, setup.settings));
+        voter.arg("--dir").arg(setup.data_dir(&nodes, index));
+        if !delay.is_zero() {
+            let port = Network::delayed_port(address.port(), delay)?;
+            let relay = format!("127.0.0.1:{port}");
+            voter.arg(format!("--set=advertised.listeners=CLIENT://{relay}"));
+            nodes.servers[index] = relay;
+        }
+        nodes.start(voter)?;
+    }
+    if let Err(error) = load::run_on(&addresses.servers(), TOPIC, &Plan::one_client(0.5)) {
+        return nodes.cluster.fail(&error.to_string());
+    }
+    if let Some(bytes) = retention_bytes {
+        output_of(&mut command(addresses.retention_arguments(bytes)))?;
+    }
+    Ok(Rc::new(nodes))
 }

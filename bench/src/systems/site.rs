@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// The volumes of a system's nodes and the network delay between them. The default is one shared
-/// disk and no delay.
-#[derive(Clone, Debug, Default)]
+/// The disks of a system's nodes and the network delay between them.
+#[derive(Clone, Debug)]
 pub(crate) struct Site {
+    /// The directory for the nodes' messages, and for their data unless they have volumes.
+    pub(crate) parent: PathBuf,
     /// An empty directory for each node.
     pub(crate) volumes: Vec<PathBuf>,
     /// The one-way network delay between two nodes.
@@ -17,6 +18,15 @@ pub(crate) struct Site {
 }
 
 impl Site {
+    /// Returns a site whose nodes share the disk of `parent`, and have no delay.
+    pub(crate) fn shared(parent: &Path) -> Self {
+        Self {
+            parent: parent.to_owned(),
+            volumes: Vec::new(),
+            delay: Duration::ZERO,
+        }
+    }
+
     /// Returns the volume of node `index`, or `shared` if it has none.
     pub(crate) fn dir<'a>(&'a self, index: usize, shared: &'a Path) -> &'a Path {
         self.volumes.get(index).map_or(shared, PathBuf::as_path)

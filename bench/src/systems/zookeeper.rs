@@ -1,5 +1,6 @@
 //! Starts three ZooKeeper servers and their client.
 
+use super::Cluster;
 use super::java::{self, Generator, START_POLL};
 use super::processes::Processes;
 use super::site::Site;
@@ -10,6 +11,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::rc::Rc;
 
 /// The settings of each server. They keep the fsync, and switch off the work that the load does not
 /// need. Worker pools only add handovers between threads on a small machine.
@@ -31,12 +33,8 @@ metricsProvider.className=org.apache.zookeeper.metrics.impl.NullMetricsProvider
 ";
 const SERVER_CLASS: &str = "org.apache.zookeeper.server.quorum.QuorumPeerMain";
 
-pub(crate) fn start(
-    peers: &Path,
-    dir: &Path,
-    site: &Site,
-) -> Outcome<(Processes, Vec<Subject<'static>>)> {
-    let mut nodes = Processes::new(dir)?;
+pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
+    let mut nodes = Processes::new(&site.parent)?;
     // Each server has a port for clients, one for its followers, and one for elections.
     let ports = [0, 3, 6].map(|offset| nodes.cluster.base_port() + offset);
     let servers = (1..)
@@ -69,9 +67,10 @@ pub(crate) fn start(
     };
     let mut client = java::command(peers, "zookeeper", &[], "ZooKeeperClient")?;
     client.arg(format!("127.0.0.1:{}", ports[leader]));
-    let client = Generator::start(client, dir)?;
+    let client = Generator::start(client, &site.parent)?;
     let process = client.process();
-    let subject = Subject::new(ZOOKEEPER, move |plan| client.run(plan, 0));
+    let nodes = Rc::new(nodes);
+    let subject = nodes.subject(ZOOKEEPER, move |_, plan| client.run(plan, 0));
     Ok((nodes, vec![subject.with_client_process(process)]))
 }
 

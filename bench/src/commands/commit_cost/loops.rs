@@ -1,12 +1,14 @@
 //! The `loops` benchmark, which measures the CPU time that each thread of a voter spends on a
 //! commit. With a core for each loop, the busiest loop limits the rate.
 
+use crate::clients::{TOPIC, leader, load};
 use crate::measure::meter::threads_of;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::{Outcome, Plan, output};
-use crate::systems::default_quorum::DefaultQuorum;
-use crate::systems::quorate::{QuorumArguments, Setup};
+use crate::systems::Cluster;
+use crate::systems::quorate::{QuorumArguments, Setup, start_with_defaults};
 use serde::Serialize;
+use std::time::Duration;
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
     ("fused", &["quorate.cores=fused"]),
@@ -49,19 +51,22 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut rows = Vec::new();
     for (layout, settings) in LAYOUTS {
         let settings = &Vec::from_iter(settings.iter().map(ToString::to_string));
-        let quorum = DefaultQuorum::start(&Setup {
+        let setup = Setup {
             settings,
             ..arguments.home.setup()
-        })?;
+        };
+        let quorum = start_with_defaults(&setup, Duration::ZERO, None)?;
+        let servers = quorum.servers();
         for in_flight in IN_FLIGHT {
-            let (leader, processes) = (quorum.addresses.leader_index()?, quorum.processes.ids());
+            let leader = leader::find(&servers, TOPIC)?.index();
+            let processes = quorum.process_ids();
             let roles = [
                 ("leader", processes[leader]),
                 ("follower", processes[(leader + 1) % 3]),
             ];
             let plan = Plan::closed(in_flight, arguments.seconds).without_warm_up();
             let before = roles.map(|(_, process)| threads_of(process));
-            let commits = quorum.addresses.run(&plan)?.count() as f64;
+            let commits = load::run_on(&servers, TOPIC, &plan)?.count() as f64;
             for ((role, process), before) in roles.into_iter().zip(before) {
                 let commits_per_s = (commits / arguments.seconds).round();
                 let mut row = Row {

@@ -4,23 +4,22 @@
 //! systems alternate in short runs, called *blocks*, so that drift in the machine's speed affects
 //! them equally.
 //!
-//! `contestant` pairs each system with its client. `peers` starts the other systems, and is
-//! replaced by stubs unless the `peers` feature is enabled.
+//! `systems` pairs each system with its client.
 
-mod contestant;
-#[cfg_attr(not(feature = "peers"), path = "compare/no_peers.rs")]
-pub(crate) mod peers;
+mod kafka_raft;
 mod sustained;
+mod systems;
 
-use crate::measure::meter::{Meter, Usage};
+use crate::measure::meter::{Meter, Usage, wait_until_idle};
+use crate::measure::sweep::Subject;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use clap::ValueEnum;
-use contestant::{Contestant, Systems};
 use rustix::fs::syncfs;
 use serde::Serialize;
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
+use systems::runs_all_loads;
 
 /// The maximum number of commits in flight under an open-loop load.
 const OPEN_LOOP_CLIENTS: usize = 1024;
@@ -136,59 +135,48 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || arguments.in_flight.contains(&0) {
         return Err("--rounds and --in-flight: at least 1".into());
     }
-    let mut systems = Systems::start(arguments)?;
-    for peer in &arguments.peers {
-        match peer {
-            Peer::Echo => systems.add_echo()?,
-            Peer::Etcd => peers::add_etcd(&mut systems, arguments)?,
-            Peer::Nats => peers::add_nats(&mut systems, arguments)?,
-            Peer::Kafka => peers::add_kafka(&mut systems, arguments)?,
-            // These servers generate their own load, so they are measured separately below.
-            Peer::KafkaRaft => {}
-        }
-    }
-    systems.warm_up()?;
+    let subjects = systems::start(arguments)?;
     let mut rows = Vec::new();
     for (rank, &record_size) in arguments.record_size.iter().enumerate() {
         // The JVM keeps getting faster as it warms up, so the single-client load runs last.
         for &in_flight in arguments.in_flight.iter().rev() {
-            let chosen = systems.contestants.iter();
-            let chosen = chosen.filter(|one| rank == 0 || !one.is_brief);
+            let chosen = subjects.iter();
+            let chosen = chosen.filter(|one| rank == 0 || runs_all_loads(one));
             let cell = measure(arguments, chosen, Loop::Closed(in_flight), record_size)?;
             report(&mut rows, cell, arguments.json);
         }
     }
     let record_size = arguments.record_size.first().copied().unwrap_or(256);
     for &rate in &arguments.rate {
-        let chosen = systems.contestants.iter();
-        let chosen = chosen.filter(|one| !one.is_brief && best(&rows, one) > HEADROOM * rate);
+        let chosen = subjects.iter();
+        let chosen = chosen.filter(|one| runs_all_loads(one) && best(&rows, one) > HEADROOM * rate);
         let cell = measure(arguments, chosen, Loop::Open(rate), record_size)?;
         report(&mut rows, cell, arguments.json);
     }
     if arguments.peers.contains(&Peer::KafkaRaft) {
         let ours = |rate| {
-            let ours = systems.contestants.iter().take(1);
+            let ours = subjects.iter().take(1);
             measure(arguments, ours, Loop::Open(rate), record_size)
         };
-        let cell = peers::kafka_raft(arguments, record_size, ours)?;
+        let cell = kafka_raft::run(arguments, record_size, ours)?;
         report(&mut rows, cell, arguments.json);
     }
     if let Some(seconds) = arguments.sustain {
-        sustained::measure(arguments, systems, seconds, &mut rows)?;
+        sustained::measure(arguments, subjects, seconds, &mut rows)?;
     }
     output::finish(arguments.json, &rows)
 }
 
 /// Returns the highest throughput measured so far for a system, in commits per second.
-fn best(rows: &[Row], one: &Contestant) -> f64 {
-    let own = rows.iter().filter(|row| row.name == one.name);
+fn best(rows: &[Row], one: &Subject<'static>) -> f64 {
+    let own = rows.iter().filter(|row| row.name == one.system);
     own.map(|row| row.commits_per_s).fold(0.0, f64::max)
 }
 
 /// Measures the chosen systems under one load, alternating between them for several rounds.
 fn measure<'a>(
     arguments: &Arguments,
-    chosen: impl Iterator<Item = &'a Contestant>,
+    chosen: impl Iterator<Item = &'a Subject<'static>>,
     load: Loop,
     record_size: usize,
 ) -> Outcome<Vec<Row>> {
@@ -202,7 +190,7 @@ fn measure<'a>(
         warm_up: Duration::from_secs_f64(arguments.seconds / 4.0),
         ..Plan::closed(clients, arguments.seconds)
     };
-    let chosen: Vec<&Contestant> = chosen.collect();
+    let chosen: Vec<&Subject<'static>> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
     for round in 0..arguments.rounds {
         // Rotate the order, so that the same system does not always run first.
@@ -213,7 +201,7 @@ fn measure<'a>(
     }
     let rows = chosen.iter().zip(&cells);
     Ok(rows
-        .map(|(one, cell)| cell.row(one.name, load, record_size))
+        .map(|(one, cell)| cell.row(one.system, load, record_size))
         .collect())
 }
 
@@ -233,10 +221,15 @@ impl Cell {
         }
     }
 
-    fn add_block(&mut self, arguments: &Arguments, one: &Contestant, plan: &Plan) -> Outcome<()> {
-        let meter = Meter::new(one.processes.clone(), &arguments.dir)?;
+    fn add_block(
+        &mut self,
+        arguments: &Arguments,
+        one: &Subject<'static>,
+        plan: &Plan,
+    ) -> Outcome<()> {
+        let meter = Meter::new(one.cpu.nodes.clone(), &arguments.dir)?;
         let before = meter.read()?;
-        let latencies = (one.run)(plan).map_err(|error| format!("{}: {error}", one.name))?;
+        let latencies = one.measure(plan)?;
         // Charge this system for its dirty pages, and keep them from slowing down the next system.
         syncfs(File::open(&arguments.dir)?)?;
         // The meter also covers the warm-up, so scale the usage to the measured interval.
@@ -244,8 +237,7 @@ impl Cell {
         self.usage += (meter.read()? - before) * part;
         self.seconds += plan.seconds_of(&latencies);
         self.latencies.add(&latencies);
-        meter.wait_until_idle()?;
-        Ok(())
+        wait_until_idle(&one.cpu.nodes)
     }
 
     fn row(&self, name: &str, load: Loop, record_size: usize) -> Row {

@@ -1,8 +1,14 @@
-//! Command-line arguments for the benchmark that compares `quorate-etcd` with etcd.
+//! The `etcd` benchmark, which compares `quorate-etcd` with etcd.
 
+#[cfg(feature = "peers")]
+mod scenario;
+
+use crate::measure::names;
+#[cfg(feature = "peers")]
+pub(crate) use scenario::run;
 use std::path::PathBuf;
 
-pub(crate) const SYSTEMS: [&str; 2] = ["quorate-etcd", "etcd"];
+pub(crate) const SYSTEMS: [&str; 2] = [names::QUORATE_ETCD, names::ETCD];
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -27,4 +33,9 @@ pub(crate) struct Arguments {
     /// Print one JSON array
     #[arg(long)]
     pub(crate) json: bool,
+}
+
+#[cfg(not(feature = "peers"))]
+pub(crate) fn run(_: &Arguments) -> crate::measure::Outcome<()> {
+    crate::clients::require_peers()
 }

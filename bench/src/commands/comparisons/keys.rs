@@ -1,17 +1,18 @@
 //! The `keys` benchmark, which compares conditional puts and gets with those of etcd and NATS in
 //! alternating runs.
 
-use super::compare::peers;
-use crate::clients::key_calls::{self, Call, System, connect};
+use crate::clients::key_calls::{self, Call, connect};
+use crate::clients::{etcd_keys, nats_keys};
 use crate::measure::latency::median;
-use crate::measure::meter::Meter;
+use crate::measure::meter::settle;
+use crate::measure::sweep::Subject;
 use crate::measure::tasks::block_on;
-use crate::measure::{Outcome, Plan, output};
+use crate::measure::{Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
-use rustix::fs::syncfs;
+use crate::systems::site::Site;
+use crate::systems::{Cluster, etcd, nats};
 use serde::Serialize;
-use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -67,38 +68,30 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     }
     let setup = arguments.home.setup();
     eprintln!("starting etcd, NATS and two quorums");
-    let [etcd, nats] = peers::key_stores(&arguments.peers_dir, setup.parent)?;
-    let (off, on) = (ours(&setup, false)?, ours(&setup, true)?);
-    let calls = [
-        (CONDITIONAL_PUT, &on, Call::ConditionalPut),
-        (TXN, &etcd, Call::ConditionalPut),
-        (UPDATE, &nats, Call::ConditionalPut),
-        (GET, &on, Call::Get),
-        (RANGE, &etcd, Call::Get),
-        (PUT_OFF, &off, Call::Put),
-        (PUT_ON, &on, Call::Put),
-        (CONTROL, &off, Call::Put),
-    ];
-    let mut rows = calls.map(|(name, ..)| Row {
-        name,
+    let subjects = start(&arguments.peers_dir, &setup.unpinned())?;
+    let mut rows = subjects.each_ref().map(|subject| Row {
+        name: subject.system,
         ..Row::default()
     });
     for round in 1..=rounds {
-        for index in (0..calls.len()).cycle().skip(round - 1).take(calls.len()) {
-            let (name, system, call) = calls[index];
+        for index in (0..subjects.len())
+            .cycle()
+            .skip(round - 1)
+            .take(subjects.len())
+        {
+            let subject = &subjects[index];
+            let name = subject.system;
             let block = |clients| {
                 let plan = Plan {
                     warm_up: duration / 4,
                     ..Plan::closed(clients, seconds)
                 };
-                (system.run)(call, &plan).map_err(|error| format!("{name}: {error}"))
+                subject.measure(&plan)
             };
             let p50 = block(1)?.known_quantile_us(0.5);
             let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
             let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
-            // Late writes of this system must not disturb the next one.
-            syncfs(File::open(setup.parent)?)?;
-            Meter::new(system.processes.clone(), setup.parent)?.wait_until_idle()?;
+            settle(&subject.cpu.nodes, setup.parent)?;
             eprintln!("round {round} of {rounds}: {}", text(name, p50, rate));
             rows[index].p50_us.push(p50);
             rows[index].calls_per_s.push(rate);
@@ -116,20 +109,30 @@ fn text(name: &str, p50: f64, rate: f64) -> String {
     format!("{name:34} p50 {p50:5.0} us, {rate:7.0} calls/s with {IN_FLIGHT} in flight")
 }
 
-fn ours(setup: &Setup<'_>, has_conditions: bool) -> Outcome<System> {
-    let quorum = Rc::new(Quorum::start(&Setup {
-        is_unpinned: true,
-        ..*setup
-    })?);
-    if has_conditions {
-        quorum.switch_conditions_on()?;
-    }
-    quorum.wait_until_quiet()?;
-    Ok(System {
-        processes: quorum.processes().into_iter().map(|(_, id)| id).collect(),
-        _nodes: quorum.clone(),
-        run: Box::new(move |call, plan| {
-            block_on(async { key_calls::run(&[connect(&quorum).await?], call, plan).await })
-        }),
-    })
+/// Starts all systems, and returns a subject for each call.
+fn start(peers: &Path, setup: &Setup<'_>) -> Outcome<[Subject<'static>; 8]> {
+    let site = Site::shared(setup.parent);
+    let etcd = Rc::new(etcd::start(names::ETCD, peers, &site)?);
+    let nats = nats::start(peers, &site, &nats_keys::BUCKET)?;
+    let off = Rc::new(Quorum::start(setup)?);
+    off.wait_until_quiet()?;
+    let on = Rc::new(Quorum::start(setup)?);
+    on.switch_conditions_on()?;
+    on.wait_until_quiet()?;
+    let grpc = |call| move |servers: &[String], plan: &Plan| etcd_keys::run(servers, call, plan);
+    let library = |call| {
+        move |servers: &[String], plan: &Plan| {
+            block_on(async { key_calls::run(&[connect(servers).await?], call, plan).await })
+        }
+    };
+    Ok([
+        on.subject(CONDITIONAL_PUT, library(Call::ConditionalPut)),
+        etcd.subject(TXN, grpc(Call::ConditionalPut)),
+        nats.subject(UPDATE, |_, plan| nats_keys::run(plan)),
+        on.subject(GET, library(Call::Get)),
+        etcd.subject(RANGE, grpc(Call::Get)),
+        off.subject(PUT_OFF, library(Call::Put)),
+        on.subject(PUT_ON, library(Call::Put)),
+        off.subject(CONTROL, library(Call::Put)),
+    ])
 }

@@ -50,5 +50,5 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 
 #[cfg(not(feature = "peers"))]
 pub(crate) fn run(_: &Arguments) -> Outcome<()> {
-    Err(crate::commands::comparisons::compare::peers::NOT_BUILT.into())
+    Err(crate::clients::NOT_BUILT.into())
 }

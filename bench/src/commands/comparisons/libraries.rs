@@ -4,11 +4,12 @@
 pub(crate) mod node;
 
 use crate::clients::load;
-use crate::measure::meter::{Meter, resident_mib};
+use crate::measure::meter::{Meter, resident_mib, settle};
 use crate::measure::rounds::Rounds;
 use crate::measure::{Outcome, Plan};
+use crate::systems::Cluster;
 use crate::systems::processes::{Processes, peer_file, poll_with_pause};
-use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
+use crate::systems::quorate::{Quorum, QuorumArguments};
 use node::Block;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -66,10 +67,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         embedded(control)?,
         peer(dragonboat)?,
     ];
-    let servers = Quorum::start(&Setup {
-        is_unpinned: true,
-        ..setup
-    })?;
+    let servers = Quorum::start(&setup.unpinned())?;
     servers.wait_until_quiet()?;
     let mut rounds = Rounds::default();
     for round in 1..=arguments.rounds {
@@ -152,7 +150,7 @@ impl Library {
     fn measure(&mut self, ms: u32, rounds: &mut Rounds) -> Outcome<()> {
         let (name, meter) = (
             self.name,
-            Meter::new(self.nodes.ids(), self.nodes.directory())?,
+            Meter::new(self.nodes.process_ids(), self.nodes.directory())?,
         );
         self.block(&format!("propose 1 {} {BYTES}", ms / 4))?;
         let mut metered = |line: String| -> Outcome<(Block, f64)> {
@@ -178,12 +176,13 @@ impl Library {
                 "256 in flight: linearizable reads/s",
                 reads.count as f64 / reads.seconds,
             ),
-            ("memory of a node: MiB", resident_mib(&self.nodes.ids())?),
+            (
+                "memory of a node: MiB",
+                resident_mib(&self.nodes.process_ids())?,
+            ),
         ] {
             rounds.add(name, figure, value);
         }
-        // Late writes of this system must not disturb the next one.
-        rustix::fs::syncfs(std::fs::File::open(self.nodes.directory())?)?;
-        meter.wait_until_idle()
+        settle(&self.nodes.process_ids(), self.nodes.directory())
     }
 }

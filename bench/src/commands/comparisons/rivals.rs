@@ -1,8 +1,8 @@
 //! The `rivals` benchmark, which gives the headline figures of the reports.
 //!
-//! `systems` starts each system with its clients, and `sweep` has the method. `aeron` and
-//! `zookeeper` run the Java drivers in `bench/peers`. `fsync` checks that a system flushes before
-//! it acknowledges. `delivery` and `tools` compare the systems that speak Kafka's protocol.
+//! `systems` starts each system with its clients, and `sweep` has the method. `fsync`
+//! checks that a system flushes before it acknowledges. `delivery` and `tools` compare the systems
+//! that speak Kafka's protocol.
 
 mod delivery;
 mod fsync;
@@ -108,7 +108,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let site = if arguments.on_volumes {
             running.add_volumes(&arguments.volumes, &sources.dir)?
         } else {
-            Site::default()
+            Site::shared(&sources.dir)
         };
         running.start(*system, sources, &site, arguments.warmup_seconds.into())?;
     }

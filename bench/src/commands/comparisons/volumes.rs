@@ -1,22 +1,30 @@
 //! The `volumes` benchmark, which models a real deployment with one volume per node and network
 //! delay between the nodes.
 //!
-//! The systems run one after another. `disks` provides the volumes.
+//! The systems run one after another.
 
-use super::compare::peers::on_volumes;
-use crate::clients::{TOPIC, load};
-use crate::measure::{Latencies, Outcome, Plan, output};
-use crate::systems::deployment::{Deployment, Load};
+use crate::clients::{Batching, FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats};
+use crate::measure::sweep::Subject;
+use crate::measure::{Latencies, Outcome, Plan, names, output};
 use crate::systems::disks::{Choice, Volumes};
 use crate::systems::floor::{self, bandwidth};
+use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use crate::systems::site::Site;
+use crate::systems::{self, Cluster, etcd};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::Duration;
 
 /// The number of write groups into which the baseline combines the large records in flight.
 const FLOOR_GROUPS: usize = 4;
+
+/// The records in flight under the batched load, which stay below librdkafka's limit of 100,000.
+const BATCHED_CLIENTS: usize = 50_000;
+
+/// The duration of each of the two warm-up loads that let the JVM compile Kafka's hot code.
+const JAVA_WARM_UP_S: f64 = 20.0;
 
 #[derive(clap::Args)]
 pub(crate) struct Arguments {
@@ -63,6 +71,46 @@ enum System {
     KafkaUnflushed,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Load {
+    /// One record of 256 bytes at a time
+    Lone,
+    /// 1,024 records of 256 bytes in flight
+    Small,
+    /// 256 records of 4,000 bytes in flight
+    Large,
+    /// Records of 256 bytes from librdkafka with its default batching, for Quorate and Kafka
+    Batched,
+}
+
+impl Load {
+    fn plan(self, seconds: f64) -> Plan {
+        let closed = |clients| Plan::closed(clients, seconds).without_warm_up();
+        match self {
+            Self::Lone => closed(1),
+            Self::Small => closed(1024),
+            Self::Large => Plan {
+                record_size: 4000,
+                ..closed(256)
+            },
+            // Exclude the initial burst that fills librdkafka's queue.
+            Self::Batched => Plan {
+                warm_up: Duration::from_millis(500),
+                ..closed(BATCHED_CLIENTS)
+            },
+        }
+    }
+
+    fn suits(self, system: System) -> bool {
+        match system {
+            System::Floor => matches!(self, Self::Lone | Self::Large),
+            System::Etcd | System::Nats => self != Self::Batched,
+            System::Quorate | System::Kafka | System::KafkaUnflushed => true,
+        }
+    }
+}
+
 /// The results of one system under one load. Disk statistics refer to the busiest volume.
 #[derive(Serialize)]
 struct Row {
@@ -79,49 +127,37 @@ struct Row {
 
 /// Measures all systems and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let (peers, dir) = (&arguments.peers_dir, arguments.home.setup().parent);
+    let dir = arguments.home.setup().parent;
     let seconds = f64::from(arguments.seconds);
     let mut rows = Vec::new();
     for &system in &arguments.systems {
         let volumes = Volumes::new(&arguments.volumes, dir)?;
-        let site = Site {
-            volumes: volumes.paths(),
-            delay: Duration::from_micros(arguments.round_trip_us) / 2,
-        };
-        let deployment = match system {
-            System::Floor => floor(dir, site),
-            System::Quorate => quorate(arguments, &site)?,
-            System::Etcd => on_volumes::etcd(peers, dir, &site)?,
-            System::Nats => on_volumes::nats(peers, dir, &site)?,
-            System::Kafka => on_volumes::kafka(peers, dir, &site, Some("1"))?,
-            System::KafkaUnflushed => on_volumes::kafka(peers, dir, &site, None)?,
-        };
-        for &load in &arguments.loads {
-            let row = measure((system, &deployment), load, seconds, &volumes);
-            if let Some(row) = row.map_err(|error| format!("{system:?}, {load:?}: {error}"))? {
-                output::print_line(arguments.json, row.text());
-                rows.push(row);
-            }
+        let site = volumes.site(dir, arguments.round_trip_us);
+        let subject = start(system, arguments, site)?;
+        for &load in arguments.loads.iter().filter(|load| load.suits(system)) {
+            let row = measure(system, &subject, load, seconds, &volumes)
+                .map_err(|error| format!("{system:?}, {load:?}: {error}"))?;
+            output::print_line(arguments.json, row.text());
+            rows.push(row);
         }
     }
     output::finish(arguments.json, &rows)
 }
 
 fn measure(
-    (system, deployment): (System, &Deployment),
+    system: System,
+    subject: &Subject<'_>,
     load: Load,
     seconds: f64,
     volumes: &Volumes,
-) -> Outcome<Option<Row>> {
+) -> Outcome<Row> {
     // The floor fills new files for each run. It needs no warm-up, and its counts mean nothing.
     let is_server = !matches!(system, System::Floor);
     if is_server {
-        (deployment.run)(load, seconds / 4.0)?;
+        (subject.run)(&load.plan(seconds / 4.0))?;
     }
     let before = volumes.traffic()?;
-    let Some(latencies) = (deployment.run)(load, seconds)? else {
-        return Ok(None);
-    };
+    let latencies = (subject.run)(&load.plan(seconds))?;
     let (mut requests, mut bytes) = (0.0_f64, 0.0_f64);
     for (after, before) in volumes.traffic()?.into_iter().zip(before) {
         requests = requests.max(after.requests - before.requests);
@@ -131,7 +167,7 @@ fn measure(
     let values = commits * load.plan(seconds).record_size as f64;
     // The batched load includes its own warm-up, which would distort the disk counts.
     let is_counted = is_server && load != Load::Batched;
-    Ok(Some(Row {
+    Ok(Row {
         system,
         load,
         p50_us: latencies.quantile_us(0.5),
@@ -140,34 +176,54 @@ fn measure(
         mb_per_s: values / seconds / 1e6,
         requests_per_commit: is_counted.then_some(requests / commits),
         traffic: is_counted.then_some(bytes / values),
+    })
+}
+
+fn start(system: System, arguments: &Arguments, site: Site) -> Outcome<Subject<'static>> {
+    let peers = &arguments.peers_dir;
+    Ok(match system {
+        System::Floor => Subject::new(names::FLOOR, move |plan| run_floor(&site, plan)),
+        System::Quorate => start_quorate(arguments, &site)?,
+        System::Etcd => {
+            Rc::new(etcd::start(names::ETCD, peers, &site)?).subject(names::ETCD, grpc::run)
+        }
+        System::Nats => systems::nats::start(peers, &site, &nats::LOG)?
+            .subject(names::NATS, |_, plan| nats::run(plan)),
+        System::Kafka => start_kafka(peers, &site, FLUSHED)?,
+        System::KafkaUnflushed => start_kafka(peers, &site, UNFLUSHED)?,
+    })
+}
+
+fn run_floor(site: &Site, plan: &Plan) -> Outcome<Latencies> {
+    if plan.is_lone() {
+        return floor::measure_at(site, plan.duration.as_secs_f64());
+    }
+    let in_group = plan.clients / FLOOR_GROUPS;
+    let grouped = Plan {
+        clients: FLOOR_GROUPS,
+        record_size: in_group * plan.record_size,
+        ..plan.clone()
+    };
+    let groups = bandwidth::run(site, &grouped)?;
+    let mut records = Latencies::new();
+    (0..in_group).for_each(|_| records.add(&groups));
+    Ok(records)
+}
+
+fn start_kafka(peers: &Path, site: &Site, topic: &'static str) -> Outcome<Subject<'static>> {
+    let nodes = kafka::start(peers, site, &[topic])?;
+    for clients in [16, 1] {
+        let plan = Plan::closed(clients, JAVA_WARM_UP_S);
+        librdkafka::run(&nodes.servers(), topic, FIVE_BATCHES, &plan)?;
+    }
+    Ok(nodes.subject(topic, |servers, plan| match plan.clients {
+        1 => load::run(&leader::find(servers, topic)?, plan),
+        BATCHED_CLIENTS => librdkafka::run(servers, topic, Batching::Linger, plan),
+        _ => librdkafka::run(servers, topic, FIVE_BATCHES, plan),
     }))
 }
 
-fn floor(dir: &Path, site: Site) -> Deployment {
-    let dir = dir.to_owned();
-    let run = move |load: Load, seconds| match load {
-        Load::Lone => floor::measure_at(&dir, &site, seconds).map(Some),
-        Load::Large => {
-            let plan = load.plan(seconds);
-            let in_group = plan.clients / FLOOR_GROUPS;
-            let grouped = Plan {
-                clients: FLOOR_GROUPS,
-                record_size: in_group * plan.record_size,
-                ..plan
-            };
-            let (groups, mut records) = (bandwidth::run(&dir, &site, &grouped)?, Latencies::new());
-            (0..in_group).for_each(|_| records.add(&groups));
-            Ok(Some(records))
-        }
-        Load::Small | Load::Batched => Ok(None),
-    };
-    Deployment {
-        run: Box::new(run),
-        _nodes: Box::new(()),
-    }
-}
-
-fn quorate(arguments: &Arguments, site: &Site) -> Outcome<Deployment> {
+fn start_quorate(arguments: &Arguments, site: &Site) -> Outcome<Subject<'static>> {
     let is_relayed = !site.delay.is_zero();
     let quorum = Quorum::start(&Setup {
         settings: &arguments.set,
@@ -183,15 +239,12 @@ fn quorate(arguments: &Arguments, site: &Site) -> Outcome<Deployment> {
     quorum.change(&["upgrade"])?;
     let retention = "--set=retention.bytes=134217728";
     quorum.change(&["policy", "--set=cleanup.policy=delete", retention])?;
-    let (leader, servers) = (quorum.leader()?, quorum.servers());
-    let run = move |load: Load, seconds| match load {
-        Load::Batched => on_volumes::batched(&servers, TOPIC, &load.plan(seconds)).map(Some),
-        _ => load::run(&leader, &load.plan(seconds)).map(Some),
+    let leader = quorum.leader()?;
+    let client = move |servers: &[String], plan: &Plan| match plan.clients {
+        BATCHED_CLIENTS => librdkafka::run(servers, TOPIC, Batching::Linger, plan),
+        _ => load::run(&leader, plan),
     };
-    Ok(Deployment {
-        run: Box::new(run),
-        _nodes: Box::new(quorum),
-    })
+    Ok(Rc::new(quorum).subject(names::QUORATE, client))
 }
 
 impl Row {

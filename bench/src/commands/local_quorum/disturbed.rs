@@ -11,6 +11,7 @@ use crate::clients::load::{self, Commit};
 use crate::clients::reader::{self, Reader};
 use crate::measure::latency::median;
 use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;

@@ -6,12 +6,12 @@
 //! LeaderChange record, and the client's own commit. Each round uses a fresh quorum, because voters
 //! lengthen their timeout after several leaders have gone silent.
 
-use crate::clients::CommitOne;
 use crate::clients::key_calls::connect;
 use crate::clients::load::batch;
 use crate::clients::writers::Writers;
-use crate::commands::comparisons::compare::peers;
+use crate::clients::{CommitOne, librdkafka};
 use crate::measure::{Latencies, Outcome, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
@@ -113,7 +113,7 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
             Caller::Each => at_each_voter(&mut quorum, leader, fault),
             Caller::Quorate => by_client(own_client(&quorum)?, &mut quorum, leader, fault),
             Caller::Librdkafka => by_client(
-                peers::producer(&quorum.servers(), &arguments.client_set)?,
+                librdkafka::producer(&quorum.servers(), &arguments.client_set)?,
                 &mut quorum,
                 leader,
                 fault,
@@ -173,7 +173,7 @@ fn own_client(quorum: &Quorum) -> Outcome<CommitOne> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()?;
-    let mut client = runtime.block_on(connect(quorum))?;
+    let mut client = runtime.block_on(connect(&quorum.servers()))?;
     Ok(Box::new(move || {
         runtime.block_on(client.produce(batch(RECORD_BYTES)?.into()))?;
         Ok(())

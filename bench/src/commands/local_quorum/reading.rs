@@ -14,6 +14,7 @@ use crate::clients::reader::fill;
 use crate::clients::{TOPIC, load};
 use crate::measure::latency::median;
 use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};

@@ -6,6 +6,7 @@ use crate::clients::reader::{fill, fill_keys};
 use crate::clients::{TOPIC, load};
 use crate::measure::meter::{cpu_s, number_after};
 use crate::measure::{Outcome, Plan, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments};
 use clap::ValueEnum;
 use rustix::buffer::spare_capacity;

@@ -5,6 +5,7 @@ use crate::clients::leader::Leader;
 use crate::clients::{TOPIC, load, reader};
 use crate::measure::latency::median;
 use crate::measure::{Outcome, Plan, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_client as client;
 use quorate_client::{Client, ClientError, ClientOptions};

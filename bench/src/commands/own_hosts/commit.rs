@@ -19,6 +19,7 @@ use crate::clients::library;
 use crate::measure::latency::HistogramLog;
 use crate::measure::plan::CONNECTIONS_MAX;
 use crate::measure::{Latencies, Outcome, Plan, output};
+use crate::systems::Cluster;
 use crate::systems::floor::bandwidth;
 use crate::systems::quorate::{Quorum, Setup};
 use crate::systems::site::Site;
@@ -129,7 +130,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let target = format!("the floor, without a quorum, in {}", dir.display());
         return measure_all(
             &target,
-            |plan| bandwidth::run(&arguments.dir, &Site::default(), plan),
+            |plan| bandwidth::run(&Site::shared(&arguments.dir), plan),
             plans,
             arguments.json,
         );

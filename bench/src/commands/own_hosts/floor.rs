@@ -52,19 +52,14 @@ struct Report<'a> {
 /// Measures every selected configuration and prints the fastest.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let cpus = std::thread::available_parallelism()?.get();
+    let site = Site::shared(&arguments.dir);
     let mut tried = Vec::new();
     for way in way::all(cpus) {
         let keeps_up = arguments.rate.is_none() || way.engine == Engine::Ring;
         if !keeps_up || !way.to_string().contains(&arguments.method) {
             continue;
         }
-        let latencies = measure(
-            &way,
-            &arguments.dir,
-            &Site::default(),
-            arguments.seconds,
-            arguments.rate,
-        )?;
+        let latencies = measure(&way, &site, arguments.seconds, arguments.rate)?;
         let figures = figures(&way, &latencies);
         eprintln!(
             "{:60} p50 {:7.1} us   p99 {:7.1} us   p99.9 {:7.1} us",

@@ -1,13 +1,14 @@
 //! The `soak` benchmark: one long open loop with retention, and its latency, memory and disk use
 //! over time.
 
-use crate::clients::load;
+use crate::clients::{TOPIC, leader, load};
 use crate::measure::latency::HistogramLog;
 use crate::measure::meter::resident_mib;
 use crate::measure::sweep::parse_seconds;
 use crate::measure::{Latencies, Outcome, Plan, output};
-use crate::systems::default_quorum::DefaultQuorum;
-use crate::systems::quorate::QuorumArguments;
+use crate::systems::Cluster;
+use crate::systems::processes::Processes;
+use crate::systems::quorate::{QuorumArguments, start_with_defaults};
 use clap::value_parser;
 use serde::Serialize;
 use std::os::unix::fs::MetadataExt;
@@ -55,19 +56,19 @@ struct Interval {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    let quorum = DefaultQuorum::start(&arguments.home.setup())?;
-    quorum.retain(arguments.retention)?;
+    let setup = arguments.home.setup();
+    let quorum = start_with_defaults(&setup, Duration::ZERO, Some(arguments.retention))?;
     let plan = Plan {
         connections: 1,
         ..Plan::open(arguments.rate.into(), arguments.seconds)
     };
     let length = plan.duration / arguments.intervals;
     let (finished, intervals) = channel();
-    let addresses = &quorum.addresses;
+    let servers = quorum.servers();
     // The load has its own thread, so that reading the sizes delays no commit.
     let generate = move || {
         let (mut latencies, mut end) = (Latencies::new(), None);
-        let outcome = load::stream(&|| addresses.leader(), &plan, &mut |commit| {
+        let outcome = load::stream(&|| leader::find(&servers, TOPIC), &plan, &mut |commit| {
             if !commit.is_measured {
                 return;
             }
@@ -93,16 +94,17 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 
 fn observe(
     arguments: &Arguments,
-    quorum: &DefaultQuorum,
+    quorum: &Processes,
     length: Duration,
     intervals: Receiver<Latencies>,
     mut histograms: HistogramLog,
 ) -> Outcome<Vec<Interval>> {
+    let data_dirs = [0, 1, 2].map(|index| arguments.home.setup().data_dir(quorum, index));
     let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
         histograms.add("soak", length, &latencies)?;
         let mut memory_mib = 0.0;
-        for process in quorum.processes.ids() {
+        for process in quorum.process_ids() {
             memory_mib = resident_mib(&[process])?.round().max(memory_mib);
         }
         let row = Interval {
@@ -113,8 +115,7 @@ fn observe(
             p999_us: latencies.quantile_us(0.999),
             max_us: latencies.max_us(),
             memory_mib,
-            disk_mib: quorum
-                .data_dirs
+            disk_mib: data_dirs
                 .iter()
                 .map(|dir| allocated_bytes(dir) >> 20)
                 .fold(0, u64::max),

@@ -7,6 +7,7 @@ use crate::measure::latency::median;
 use crate::measure::meter::number_after;
 use crate::measure::tasks::{all, block_on};
 use crate::measure::{Latencies, Outcome, output};
+use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_client::{Condition, Write};
 use serde::Serialize;
@@ -98,7 +99,7 @@ fn put(number: usize) -> Write {
 }
 
 async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
-    let (client, Range { start, end }) = (connect(quorum).await?, numbers);
+    let (client, Range { start, end }) = (connect(&quorum.servers()).await?, numbers);
     let writers = (0..BATCHES_IN_FLIGHT).map(|writer| {
         let client = client.clone();
         async move {
@@ -170,7 +171,7 @@ fn evict_log(quorum: &Quorum) -> io::Result<()> {
 /// Kills and restarts the voter, and returns the time from the restart until a conditional put
 /// commits.
 fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
-    let found = block_on(async { Ok(connect(quorum).await?.get(key(number)).await?) })?;
+    let found = block_on(async { Ok(connect(&quorum.servers()).await?.get(key(number)).await?) })?;
     let offset = found.entry.ok_or("the last key is absent")?.offset;
     let write = put(number).only_if(Condition::Offset(offset));
     quorum.kill(VOTER)?;
@@ -182,14 +183,14 @@ fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
         thread::sleep(Duration::from_millis(2));
     }
     block_on(async {
-        connect(quorum).await?.write(&[write]).await?;
+        connect(&quorum.servers()).await?.write(&[write]).await?;
         Ok(start.elapsed())
     })
 }
 
 /// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
 async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
-    let (client, mut latencies) = (connect(quorum).await?, Latencies::new());
+    let (client, mut latencies) = (connect(&quorum.servers()).await?, Latencies::new());
     // A large prime scatters the keys over the batches, and within them.
     for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
         evict_log(quorum)?;
@@ -207,7 +208,7 @@ async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
 }
 
 async fn list(quorum: &Quorum) -> Outcome<Duration> {
-    let client = connect(quorum).await?;
+    let client = connect(&quorum.servers()).await?;
     evict_log(quorum)?;
     let start = Instant::now();
     match client.list(PREFIX).await?.entries.len() {

@@ -14,7 +14,6 @@ use std::collections::VecDeque;
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::FileExt;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{SyncSender, channel, sync_channel};
 use std::thread;
@@ -27,14 +26,14 @@ const QUEUE: usize = 8;
 
 type Batch = Arc<AlignedBuf>;
 
-/// Measures the baseline with a closed-loop load, writing to `dir` or to the volumes of `site`.
-pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
+/// Measures the baseline with a closed-loop load, writing to the disks of `site`.
+pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let (done, flushes) = channel();
     let size = plan.record_size;
     let disk = |node: usize| -> Outcome<_> {
         let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
         let (file, done, mut at) = (
-            zeroed(&site.dir(node, dir).join(name), FILE_BYTES)?,
+            zeroed(&site.dir(node, &site.parent).join(name), FILE_BYTES)?,
             done.clone(),
             0,
         );
@@ -51,7 +50,7 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
     // Acknowledgements bypass the sockets, so their network delay is added to the batches instead.
     let there_and_back = Site {
         delay: 2 * site.delay,
-        ..Site::default()
+        ..Site::shared(&site.parent)
     };
     let followers = [
         socket(size, &there_and_back, vec![disk(1)?])?,
@@ -59,7 +58,7 @@ pub(crate) fn run(dir: &Path, site: &Site, plan: &Plan) -> Outcome<Latencies> {
     ];
     let leader = socket(
         size,
-        &Site::default(),
+        &Site::shared(&site.parent),
         followers.into_iter().chain([disk(0)?]).collect(),
     )?;
     let mut batch = AlignedBuf::contiguous(size);

@@ -2,10 +2,9 @@
 //! allocate no blocks.
 
 use crate::measure::Outcome;
+use crate::systems::bare_ring::zeroed;
 use quorate_ring::AlignedBuf;
-use std::fs::{File, OpenOptions};
-use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::fs::File;
 use std::path::Path;
 
 /// The number of bytes that each member writes per commit.
@@ -17,25 +16,8 @@ pub(super) const FILE_BYTES: u64 = BLOCKS * BLOCK_BYTES as u64;
 
 /// Opens an unnamed file in `dir` for direct I/O, filled with zeros and flushed.
 pub(crate) fn prepare(dir: &Path) -> Outcome<File> {
-    let file = fill(dir).map_err(|error| format!("{}: {error}", dir.display()))?;
-    Ok(file)
-}
-
-fn fill(dir: &Path) -> io::Result<File> {
     let path = dir.join(format!("quorate-floor-{}.tmp", std::process::id()));
-    let mut options = OpenOptions::new();
-    options
-        .read(true)
-        .write(true)
-        .create_new(true)
-        .custom_flags(libc::O_DIRECT);
-    let file = options.open(&path)?;
-    std::fs::remove_file(&path)?;
-    let zeros = AlignedBuf::zeroed(1 << 20);
-    for position in (0..FILE_BYTES).step_by(zeros.len()) {
-        file.write_all_at(&zeros, position)?;
-    }
-    file.sync_all()?;
+    let file = zeroed(&path, FILE_BYTES).map_err(|error| format!("{}: {error}", dir.display()))?;
     Ok(file)
 }
 

@@ -1,9 +1,12 @@
 //! Measures sustained throughput. This fills the disk, so each system's data is deleted after its
 //! run.
 
-use super::contestant::{Contestant, Systems};
+use super::systems::{
+    BATCHED_FLUSHED, BATCHED_UNFLUSHED, KAFKA_FLUSHED, KAFKA_UNFLUSHED, NATS, QUORATE,
+};
 use super::{Arguments, Cell, Loop, Row, report};
-use crate::measure::{Outcome, Plan};
+use crate::measure::sweep::Subject;
+use crate::measure::{Outcome, Plan, names};
 use crate::systems::floor::bandwidth;
 use crate::systems::site::Site;
 use rustix::fs::syncfs;
@@ -18,54 +21,44 @@ const LARGE: (usize, usize) = (8, 1_000_000);
 /// large records would exceed etcd's quota.
 fn loads_of(name: &str) -> &'static [(usize, usize)] {
     match name {
-        "quorate" | "nats (sync always)" => &[SMALL, LARGE],
-        "etcd" | "kafka (defaults), librdkafka" | "kafka (flushed), librdkafka" => &[SMALL],
-        "floor" | "kafka (defaults, not flushed)" | "kafka (flushed)" => &[LARGE],
+        QUORATE | NATS => &[SMALL, LARGE],
+        names::ETCD | BATCHED_UNFLUSHED | BATCHED_FLUSHED => &[SMALL],
+        "floor" | KAFKA_UNFLUSHED | KAFKA_FLUSHED => &[LARGE],
         _ => &[],
     }
 }
 
 pub(super) fn measure(
     arguments: &Arguments,
-    mut systems: Systems,
+    mut subjects: Vec<Subject<'static>>,
     seconds: f64,
     rows: &mut Vec<Row>,
 ) -> Outcome<()> {
-    let dir = arguments.dir.clone();
-    systems.contestants.push(Contestant {
-        name: "floor",
-        processes: Vec::new(),
-        run: Box::new(move |plan| bandwidth::run(&dir, &Site::default(), plan)),
-        is_brief: true,
-    });
-    systems.others.insert(1, ("floor", Box::new(())));
-    while let Some((system, nodes)) = systems.others.pop() {
-        for (clients, record_size) in [SMALL, LARGE] {
-            let takes_part = |one: &&Contestant| {
-                one.name.starts_with(system) && loads_of(one.name).contains(&(clients, record_size))
+    let site = Site::shared(&arguments.dir);
+    let floor = Subject::new("floor", move |plan| bandwidth::run(&site, plan));
+    subjects.insert(1, floor);
+    subjects.retain(|subject| !loads_of(subject.system).is_empty());
+    while let Some(nodes) = subjects.last().map(|last| last.cpu.nodes.clone()) {
+        let system = Vec::from_iter(subjects.extract_if(.., |subject| subject.cpu.nodes == nodes));
+        for load @ (clients, record_size) in [SMALL, LARGE] {
+            let plan = Plan {
+                record_size,
+                warm_up: Duration::from_secs(2),
+                ..Plan::closed(clients, seconds)
             };
-            for one in systems.contestants.iter().filter(takes_part) {
-                let plan = Plan {
-                    record_size,
-                    warm_up: Duration::from_secs(2),
-                    ..Plan::closed(clients, seconds)
-                };
+            let takes_part = |subject: &&Subject<'_>| loads_of(subject.system).contains(&load);
+            for subject in system.iter().filter(takes_part) {
                 let mut cell = Cell::new();
-                match cell.add_block(arguments, one, &plan) {
-                    Ok(()) => {
-                        let row = Row {
-                            kind: "sustained",
-                            ..cell.row(one.name, Loop::Closed(clients), record_size)
-                        };
-                        report(rows, vec![row], arguments.json);
-                    }
-                    Err(error) => {
-                        eprintln!("not measured with records of {record_size} bytes: {error}")
-                    }
+                if let Err(error) = cell.add_block(arguments, subject, &plan) {
+                    eprintln!("not measured with records of {record_size} bytes: {error}");
+                    continue;
                 }
+                let mut row = cell.row(subject.system, Loop::Closed(clients), record_size);
+                row.kind = "sustained";
+                report(rows, vec![row], arguments.json);
             }
         }
-        drop(nodes);
+        drop(system);
         syncfs(File::open(&arguments.dir)?)?;
     }
     Ok(())

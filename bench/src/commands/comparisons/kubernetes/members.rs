@@ -4,9 +4,11 @@ use super::arguments::{ETCD_SETTINGS, Own, System};
 use super::link::{Endpoints, greet, member_id};
 use crate::clients::grpc;
 use crate::measure::Outcome;
-use crate::measure::meter::{Meter, number_after};
+use crate::measure::meter::{Meter, number_after, wait_until_idle};
+use crate::systems::Cluster;
 use crate::systems::disks::Volumes;
-use crate::systems::processes::{Processes, peer_file};
+use crate::systems::etcd::{self, Member};
+use crate::systems::processes::Processes;
 use crate::systems::site::Site;
 use quorate_client::ListenerKind;
 use quorate_etcd::api::messages::{Done, Empty, MemberListResponse, RangeRequest};
@@ -15,13 +17,10 @@ use rustix::process::Signal;
 use std::cell::{Cell, RefCell};
 use std::ffi::OsString;
 use std::fs;
-use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-const PEER_PORT_DISTANCE: u16 = 100;
 const POLL: Duration = Duration::from_millis(50);
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 
@@ -48,15 +47,6 @@ struct MemberId {
     id: u64,
 }
 
-#[derive(Clone, Copy)]
-struct Member {
-    /// The member's index in the process list, which also determines its name and ports.
-    number: u16,
-    volume: usize,
-    /// The peer address advertised to the other members.
-    peer: SocketAddr,
-}
-
 /// The member that the run kills.
 pub(super) struct Lost {
     member: Member,
@@ -76,22 +66,14 @@ pub(super) struct Members {
     _volumes: Option<Volumes>,
 }
 
-fn program(own: &Own) -> Outcome<PathBuf> {
-    let program = match (&own.program, own.system) {
-        (Some(program), _) => program.clone(),
-        (None, System::Etcd) => peer_file(&own.peers_dir, "etcd")?,
-        (None, System::QuorateEtcd) => std::env::current_exe()?.with_file_name("quorate-etcd"),
-    };
-    let advice = "Build it with `cargo build --release -p quorate-etcd`, or correct --program";
-    match program.exists() {
-        true => Ok(program.canonicalize()?),
-        false => Err(format!("{} does not exist. {advice}", program.display()).into()),
-    }
-}
-
 impl Members {
     pub(super) fn start(own: &Own, quota_bytes: u64) -> Outcome<Self> {
-        let program = program(own)?;
+        let program = match &own.program {
+            Some(path) => path
+                .canonicalize()
+                .map_err(|error| format!("--program {}: {error}", path.display()))?,
+            None => etcd::program(own.system.name(), &own.peers_dir)?,
+        };
         let mut flags = vec![
             format!("--quota-backend-bytes={quota_bytes}"),
             "--watch-progress-notify-interval=5s".to_owned(),
@@ -103,10 +85,10 @@ impl Members {
         flags.extend_from_slice(&own.member_flag);
         let volumes = own.on_volumes.then(|| Volumes::new(&own.volumes, &own.dir));
         let volumes = volumes.transpose()?;
-        let site = volumes.as_ref().map_or_else(Site::default, |volumes| Site {
-            volumes: volumes.paths(),
-            delay: Duration::from_micros(own.round_trip_us) / 2,
-        });
+        let site = match &volumes {
+            Some(volumes) => volumes.site(&own.dir, own.round_trip_us),
+            None => Site::shared(&own.dir),
+        };
         let members = Self {
             system: own.system,
             program,
@@ -126,23 +108,7 @@ impl Members {
     }
 
     fn plan(&self, number: u16, volume: usize) -> Outcome<Member> {
-        Ok(Member {
-            number,
-            volume,
-            peer: self.site.peer_address(self.peer_port(number))?,
-        })
-    }
-
-    fn base_port(&self) -> u16 {
-        self.processes.borrow().cluster.base_port()
-    }
-
-    fn peer_port(&self, number: u16) -> u16 {
-        self.base_port() + PEER_PORT_DISTANCE + number
-    }
-
-    fn address(&self, member: Member) -> String {
-        format!("127.0.0.1:{}", self.base_port() + member.number)
+        Member::new(&self.processes.borrow(), &self.site, number, volume)
     }
 
     fn volume(&self, index: usize) -> PathBuf {
@@ -151,21 +117,11 @@ impl Members {
     }
 
     fn data_dir(&self, member: Member) -> PathBuf {
-        self.volume(member.volume).join(member.name())
+        member.data_dir(&self.processes.borrow(), &self.site)
     }
 
     fn launch(&self, member: Member, all: &[Member], state: &str) -> Outcome<()> {
-        let cluster = Vec::from_iter(all.iter().map(|one| one.name() + "=" + &one.peer_url()));
-        let client = format!("http://{}", self.address(member));
-        let peer = format!("http://127.0.0.1:{}", self.peer_port(member.number));
-        let mut command = Command::new(&self.program);
-        command.args(["--name", &member.name()]);
-        command.arg("--data-dir").arg(self.data_dir(member));
-        command.args(["--listen-client-urls", &client]);
-        command.args(["--advertise-client-urls", &client]);
-        command.args(["--listen-peer-urls", &peer]);
-        command.args(["--initial-advertise-peer-urls", &member.peer_url()]);
-        command.args(["--initial-cluster", &cluster.join(",")]);
+        let mut command = member.command(&self.program, all, &self.data_dir(member));
         command.args(["--initial-cluster-state", state]);
         command.args(&self.flags);
         self.processes.borrow_mut().start(command)?;
@@ -179,7 +135,7 @@ impl Members {
 
     pub(super) fn endpoints(&self) -> Endpoints {
         Endpoints {
-            urls: Vec::from_iter(self.running().into_iter().map(|one| self.address(one))),
+            urls: Vec::from_iter(self.running().into_iter().map(Member::address)),
             tls: Files::default(),
         }
     }
@@ -202,7 +158,7 @@ impl Members {
     /// Returns the ID of `member`, or an error if it is still a learner or cannot serve a
     /// linearizable read.
     async fn voter_id(&self, member: Member) -> Outcome<u64> {
-        let (client, status) = greet(&self.address(member), &Files::default()).await?;
+        let (client, status) = greet(&member.address(), &Files::default()).await?;
         if status.is_learner {
             return Err(format!("{} is still a learner", member.name()).into());
         }
@@ -222,7 +178,7 @@ impl Members {
 
     /// Waits up to a few seconds for the members to finish their background writes.
     pub(super) fn settle(&self) -> Outcome<()> {
-        Meter::new(self.processes.borrow().ids(), &self.volume(0))?.wait_until_idle()
+        wait_until_idle(&self.processes.borrow().process_ids())
     }
 
     /// Returns the average bytes written to disk per member, or `None` if the file system has no
@@ -263,7 +219,7 @@ impl Members {
     /// Fails if a member has exited, or if the machine is running out of memory or disk space.
     pub(super) fn inspect(&self) -> Outcome<[f64; 2]> {
         let (processes, mut largest) = (self.processes.borrow(), [0.0_f64; 2]);
-        let ids = processes.ids();
+        let ids = processes.process_ids();
         for member in self.running() {
             let status =
                 fs::read_to_string(format!("/proc/{}/status", ids[member.number as usize]))?;
@@ -316,12 +272,12 @@ impl Members {
     /// Replaces the killed member with an empty one, and waits until the new member is a voter and
     /// serves reads.
     pub(super) async fn replace(&self, lost: &Lost) -> Outcome<()> {
-        let number = self.processes.borrow().ids().len() as u16;
+        let number = self.processes.borrow().process_ids().len() as u16;
         let new = self.plan(number, lost.member.volume)?;
         let all = [self.running(), vec![new]].concat();
         match self.system {
             System::Etcd => {
-                let survivor = self.address(all[0]);
+                let survivor = all[0].address();
                 let id = self
                     .until(async || swap(&survivor, lost.id, new).await)
                     .await;
@@ -342,7 +298,7 @@ impl Members {
     async fn reassign(&self, all: &[Member]) -> Outcome<()> {
         let id = |member: &Member| quorate_etcd::state::ids::node_id(&member.name());
         let ids = Vec::from_iter(all.iter().map(id));
-        let peer = [("127.0.0.1".to_owned(), self.peer_port(all[0].number))];
+        let peer = [("127.0.0.1".to_owned(), all[0].peer_port)];
         let mut client = quorate_client::Client::connect(&peer, ListenerKind::Controller).await?;
         let info = client.quorum_info().await?;
         if info.target_voters.is_empty() {
@@ -352,16 +308,6 @@ impl Members {
             client.reassign_voters(Some(&ids)).await?;
         }
         Err("the new member has not caught up".into())
-    }
-}
-
-impl Member {
-    fn name(self) -> String {
-        format!("m{}", self.number)
-    }
-
-    fn peer_url(self) -> String {
-        format!("http://{}", self.peer)
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<
         let disks = disks.collect::<Result<Vec<_>, _>>()?;
         let site = Site {
             volumes: disks.iter().map(ModelDisk::path).collect(),
-            ..Site::default()
+            ..Site::shared(&sources.dir)
         };
         let mut running = Running::default();
         running.start(*system, sources, &site, JAVA_WARM_UP_S)?;

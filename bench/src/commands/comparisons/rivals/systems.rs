@@ -1,18 +1,19 @@
 //! Starts the compared systems, and pairs each with its clients.
 
-use crate::clients::{TOPIC, appender};
-use crate::measure::meter::Meter;
+use crate::clients::{Batching, TOPIC, appender, grpc, librdkafka, load, nats};
+use crate::measure::meter::wait_until_idle;
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
-use crate::systems::default_quorum::DefaultQuorum;
 use crate::systems::disks::{Choice, Volumes};
 use crate::systems::floor::{self, Engine};
+use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::processes::Processes;
-use crate::systems::quorate::Setup;
+use crate::systems::quorate::{Setup, start_with_defaults};
 use crate::systems::site::Site;
-use crate::systems::{aeron, zookeeper};
+use crate::systems::{self, Cluster, aeron, etcd, zookeeper};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]
@@ -75,22 +76,19 @@ pub(super) struct Topic {
 pub(super) struct Running {
     pub(super) subjects: Vec<Subject<'static>>,
     pub(super) topics: Vec<Topic>,
-    nodes: Vec<Processes>,
+
     /// The volumes, which are declared last so that they are unmounted after the nodes have ended.
     volumes: Vec<Volumes>,
 }
 
-type Started = Outcome<(Processes, Vec<Subject<'static>>)>;
+type Started = Outcome<(Rc<Processes>, Vec<Subject<'static>>)>;
 
 impl Running {
     /// Prepares three volumes for one system, and keeps them for as long as the systems run.
     pub(super) fn add_volumes(&mut self, choice: &Choice, parent: &Path) -> Outcome<Site> {
         std::fs::create_dir_all(parent)?;
         let volumes = Volumes::new(choice, parent)?;
-        let site = Site {
-            volumes: volumes.paths(),
-            ..Site::default()
-        };
+        let site = volumes.site(parent, 0);
         self.volumes.push(volumes);
         Ok(site)
     }
@@ -103,9 +101,20 @@ impl Running {
         java_warm_up_s: f64,
     ) -> Outcome<()> {
         eprintln!("starting and warming up {system:?}");
-        let (peers, dir) = (&sources.peers_dir, &sources.dir);
+        let peers = &sources.peers_dir;
+        let start_etcd = |name| -> Started {
+            let nodes = Rc::new(etcd::start(name, peers, site)?);
+            let subject = nodes.subject(name, grpc::run);
+            Ok((nodes, vec![subject]))
+        };
         let (nodes, subjects) = match system {
-            System::Floor => (Processes::new(dir)?, floor_subjects(dir, site)),
+            System::Floor => {
+                let subjects = vec![
+                    floor::subject(Engine::Blocking, site).variant("(blocking)", Plan::is_lone),
+                    floor::subject(Engine::Ring, site).variant("(ring)", suits_one_connection),
+                ];
+                (Rc::new(Processes::new(&site.parent)?), subjects)
+            }
             System::Quorate => {
                 let names = [names::QUORATE, names::QUORATE_REQUESTS];
                 self.quorate(names, sources.quorate.as_deref(), sources, site)?
@@ -118,27 +127,25 @@ impl Running {
                 let names = [names::BASELINE, names::BASELINE_REQUESTS];
                 self.quorate(names, Some(program), sources, site)?
             }
-            System::Aeron => aeron::start(peers, dir, site)?,
-            System::Zookeeper => zookeeper::start(peers, dir, site)?,
-            System::Nats | System::Kafka | System::QuorateEtcd | System::Etcd => {
-                self.peer(system, sources, site)?
+            System::Aeron => aeron::start(peers, site)?,
+            System::Zookeeper => zookeeper::start(peers, site)?,
+            System::Kafka => self.kafka(peers, site)?,
+            System::Etcd => start_etcd(names::ETCD)?,
+            System::QuorateEtcd => start_etcd(names::QUORATE_ETCD)?,
+            System::Nats => {
+                let nodes = systems::nats::start(peers, site, &nats::LOG)?;
+                let subject = nodes.subject(names::NATS, |_, plan| nats::run(plan));
+                (nodes, vec![subject])
             }
         };
-        let is_java = matches!(system, System::Aeron | System::Kafka | System::Zookeeper);
-        warm_up(
-            &subjects,
-            if is_java {
-                java_warm_up_s
-            } else {
-                java_warm_up_s / 10.0
-            },
-        )
-        .or_else(|error| nodes.cluster.fail(&error.to_string()))?;
-        for mut subject in subjects {
-            subject.cpu.nodes = nodes.ids();
-            self.subjects.push(settling(subject, &nodes, dir, site)?);
+        let seconds = match system {
+            System::Aeron | System::Kafka | System::Zookeeper => java_warm_up_s,
+            _ => java_warm_up_s / 10.0,
+        };
+        warm_up(&subjects, seconds).or_else(|error| nodes.cluster.fail(&error.to_string()))?;
+        for subject in subjects {
+            self.subjects.push(settling(subject, site));
         }
-        self.nodes.push(nodes);
         Ok(())
     }
 
@@ -155,117 +162,52 @@ impl Running {
             ..Setup::new(program, &sources.dir)
         };
         let delay = Duration::from_micros(sources.client_round_trip_us) / 2;
-        let DefaultQuorum {
-            addresses,
-            servers,
-            processes,
-            ..
-        } = DefaultQuorum::start_with_client_delay(&setup, delay)?;
+        let nodes = start_with_defaults(&setup, delay, None)?;
         self.topics.push(Topic {
             system,
-            servers: servers.clone(),
+            servers: nodes.servers(),
             name: TOPIC,
         });
         let mut subjects = Vec::new();
         if sources.quorate_clients.contains(&QuorateClient::Appender) {
-            subjects.push(Subject::new(system, move |plan| {
-                appender::run(&servers, plan)
-            }));
+            subjects.push(nodes.subject(system, appender::run));
         }
         if sources.quorate_clients.contains(&QuorateClient::Requests) {
-            subjects.push(Subject::new(with_requests, move |plan| addresses.run(plan)));
+            subjects.push(nodes.subject(with_requests, |servers, plan| {
+                load::run_on(servers, TOPIC, plan)
+            }));
         }
-        Ok((processes, subjects))
-    }
-
-    #[cfg(not(feature = "peers"))]
-    fn peer(&mut self, _: System, _: &Sources, _: &Site) -> Started {
-        Err(crate::commands::comparisons::compare::peers::NOT_BUILT.into())
-    }
-
-    #[cfg(feature = "peers")]
-    fn peer(&mut self, system: System, sources: &Sources, site: &Site) -> Started {
-        use crate::clients::{grpc, nats};
-        use crate::systems::etcd;
-
-        let (peers, dir) = (&sources.peers_dir, &sources.dir);
-        let (name, program) = match system {
-            System::Kafka => return self.kafka(peers, dir, site),
-            System::Nats => {
-                return Ok((
-                    crate::systems::nats::start(peers, dir, site, &nats::LOG)?,
-                    vec![Subject::new(names::NATS, nats::run)],
-                ));
-            }
-            System::Etcd => (
-                names::ETCD,
-                crate::systems::processes::peer_file(peers, "etcd")?,
-            ),
-            _ => (
-                names::QUORATE_ETCD,
-                std::env::current_exe()?.with_file_name("quorate-etcd"),
-            ),
-        };
-        let nodes = Processes::new(dir)?;
-        let base_port = nodes.cluster.base_port();
-        let (nodes, endpoints) = etcd::start_program(&program, nodes, base_port, site)?;
-        grpc::wait_for_leader(&endpoints)?;
-        Ok((
-            nodes,
-            vec![Subject::new(name, move |plan| grpc::run(&endpoints, plan))],
-        ))
+        Ok((nodes, subjects))
     }
 
     /// Starts Kafka. A broker handles one request of a connection at a time, so under load it needs
     /// a client that combines records into batches.
-    #[cfg(feature = "peers")]
-    fn kafka(&mut self, peers: &Path, dir: &Path, site: &Site) -> Started {
-        use crate::clients::{leader, librdkafka, load};
-        use crate::systems::kafka;
-
-        let (nodes, servers) = kafka::start(peers, dir, site)?;
+    fn kafka(&mut self, peers: &Path, site: &Site) -> Started {
+        let nodes = kafka::start(peers, site, &[FLUSHED, UNFLUSHED])?;
         let mut subjects = Vec::new();
-        for (system, name, flush_messages) in [
-            (names::KAFKA, "flushed", Some("1")),
-            (names::KAFKA_UNFLUSHED, "unflushed", None),
-        ] {
-            librdkafka::create_topic(&servers, name, flush_messages)?;
+        for (system, name) in [(names::KAFKA, FLUSHED), (names::KAFKA_UNFLUSHED, UNFLUSHED)] {
             self.topics.push(Topic {
                 system,
-                servers: servers.clone(),
+                servers: nodes.servers(),
                 name,
             });
-            let for_lone = servers.clone();
-            let lone = move |plan: &Plan| {
-                load::run_through_elections(&|| leader::find(&for_lone, name), plan)
-            };
-            subjects.push(Subject::new(system, lone).variant("(generator)", Plan::is_lone));
+            let lone = nodes.subject(system, |servers, plan| load::run_on(servers, name, plan));
+            subjects.push(lone.variant("(generator)", Plan::is_lone));
             for (requests, variant) in [(1, "(one batch)"), (5, "(five batches)")] {
-                let servers = servers.clone();
-                let run =
-                    move |plan: &Plan| librdkafka::run_with_limit(&servers, name, plan, requests);
-                let suits =
-                    |plan: &Plan| !plan.is_lone() && (plan.connections == 1 || plan.rate.is_some());
-                subjects.push(Subject::new(system, run).variant(variant, suits));
+                let subject = nodes.subject(system, move |servers, plan| {
+                    librdkafka::run(servers, name, Batching::InFlight(requests), plan)
+                });
+                let suits = |plan: &Plan| !plan.is_lone() && suits_one_connection(plan);
+                subjects.push(subject.variant(variant, suits));
             }
         }
         Ok((nodes, subjects))
     }
 }
 
-fn floor_subjects(dir: &Path, site: &Site) -> Vec<Subject<'static>> {
-    let subject = |engine| {
-        let (dir, site) = (dir.to_owned(), site.clone());
-        Subject::new(names::FLOOR, move |plan| {
-            floor::run_plan(engine, &dir, &site, plan)
-        })
-    };
-    vec![
-        subject(Engine::Blocking).variant("(blocking)", Plan::is_lone),
-        subject(Engine::Ring).variant("(ring)", |plan| {
-            plan.connections == 1 || plan.rate.is_some()
-        }),
-    ]
+/// Returns whether a client with a single connection can stand in for `plan`.
+fn suits_one_connection(plan: &Plan) -> bool {
+    plan.connections == 1 || plan.rate.is_some()
 }
 
 /// Spends `seconds` on short runs of each kind. A JVM compiles its code again when the load
@@ -293,28 +235,22 @@ fn warm_up(subjects: &[Subject<'_>], seconds: f64) -> Outcome<()> {
 
 /// Makes each run wait for the system's remaining writes, which would slow the next system down.
 /// That also fails if a node has ended.
-fn settling(
-    subject: Subject<'static>,
-    nodes: &Processes,
-    dir: &Path,
-    site: &Site,
-) -> Outcome<Subject<'static>> {
-    let (ids, run) = (nodes.ids(), subject.run);
-    let meter = Meter::new(ids.clone(), dir)?;
+fn settling(subject: Subject<'static>, site: &Site) -> Subject<'static> {
+    let ids = subject.cpu.nodes.clone();
     let mut dirs = site.volumes.clone();
     if dirs.is_empty() {
-        dirs.push(dir.to_owned());
+        dirs.push(site.parent.clone());
     }
     let run = Box::new(move |plan: &Plan| {
-        let latencies = run(plan)?;
+        let latencies = (subject.run)(plan)?;
         if !crate::measure::meter::all_run(&ids) {
             return Err("a node has ended".into());
         }
         for dir in &dirs {
             rustix::fs::syncfs(File::open(dir)?)?;
         }
-        meter.wait_until_idle()?;
+        wait_until_idle(&ids)?;
         Ok(latencies)
     });
-    Ok(Subject { run, ..subject })
+    Subject { run, ..subject }
 }

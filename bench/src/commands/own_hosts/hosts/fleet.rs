@@ -6,10 +6,11 @@
 use super::agent::{CONNECT_TIMEOUT, Request, connect_to_all, time_round_trip};
 use super::remote::Remote;
 use super::survey::{LINKS, Survey, Timing};
+use crate::clients::{TOPIC, load};
 use crate::measure::{Latencies, Outcome, Plan};
-use crate::systems::default_quorum::Addresses;
 use crate::systems::floor;
 use crate::systems::processes::poll_with_pause;
+use crate::systems::quorate::Addresses;
 use std::error::Error;
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
@@ -193,10 +194,10 @@ impl ScratchQuorum<'_> {
 
     pub(super) fn run(&self, plan: &Plan) -> Outcome<Latencies> {
         self.fleet.check()?;
-        if self.addresses.leader_index()? != 0 {
+        if self.addresses.leader()?.index() != 0 {
             self.lead_from_first_host()?;
         }
-        self.addresses.run(plan)
+        load::run_on(&self.addresses.servers(), TOPIC, plan)
     }
 
     pub(super) fn profile(&self, host: usize, seconds: f64) -> Outcome<String> {

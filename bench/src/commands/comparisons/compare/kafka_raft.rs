@@ -4,9 +4,10 @@
 //! latency in whole milliseconds. The latency therefore excludes the client's round trip, which
 //! favours Kafka.
 
-use crate::commands::comparisons::compare::{Arguments, Loop, Row};
+use super::{Arguments, Loop, Row};
 use crate::measure::Outcome;
 use crate::measure::meter::Meter;
+use crate::systems::Cluster;
 use crate::systems::kafka::java;
 use crate::systems::processes::Processes;
 use std::time::Duration;
@@ -44,7 +45,7 @@ struct ReportedStats {
 
 /// Measures Kafka's Raft layer with each linger setting. Before each run, calls `ours` to measure
 /// Quorate at the same rate.
-pub(in crate::commands::comparisons::compare) fn kafka_raft(
+pub(super) fn run(
     arguments: &Arguments,
     record_size: usize,
     mut ours: impl FnMut(f64) -> Outcome<Vec<Row>>,
@@ -91,7 +92,7 @@ fn measure(
         processes.start(server)?;
     }
     thread::sleep(WARM_UP);
-    let meter = Meter::new(processes.ids(), &arguments.dir)?;
+    let meter = Meter::new(processes.process_ids(), &arguments.dir)?;
     let before = meter.read()?;
     thread::sleep(MEASURED);
     let usage = meter.read()? - before;

@@ -1,16 +1,16 @@
 //! Compares `quorate-etcd` with etcd in alternating runs, using the same flags and client.
 
+use super::{Arguments, SYSTEMS};
 use crate::clients::etcd_keys;
 use crate::clients::grpc::{self, PUT, PutRequest, ask, connect, connect_to_leader};
 use crate::clients::key_calls::{Call, Store, new_key};
-use crate::commands::comparisons::etcd_api::{Arguments, SYSTEMS};
-use crate::measure::meter::{Meter, resident_mib};
+use crate::measure::meter::{Meter, resident_mib, wait_until_idle};
 use crate::measure::rounds::Rounds;
 use crate::measure::tasks::{all, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
-use crate::systems::etcd;
-use crate::systems::processes::{Processes, peer_file};
+use crate::systems::processes::Processes;
 use crate::systems::site::Site;
+use crate::systems::{Cluster, etcd};
 use bytes::Bytes;
 use quorate_etcd::api::messages::{self, Op, TxnRequest, WatchCreate, WatchRequest, WatchResponse};
 use quorate_etcd::transfer::client::Client;
@@ -24,13 +24,13 @@ const PROBE_EVERY: Duration = Duration::from_millis(10);
 const TIMEOUT: Duration = Duration::from_secs(120);
 const VALUE: Bytes = Bytes::from_static(&[b'v'; 256]);
 
-struct Cluster {
+struct Members {
     name: &'static str,
-    members: Processes,
+    nodes: Processes,
     endpoints: Vec<String>,
 }
 
-pub(crate) fn etcd_api(arguments: &Arguments) -> Outcome<()> {
+pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let (mut clusters, mut rounds) = (start(arguments)?, Rounds::default());
     for round in 1..=arguments.rounds {
         eprintln!("round {round} of {}", arguments.rounds);
@@ -58,34 +58,24 @@ pub(crate) fn etcd_api(arguments: &Arguments) -> Outcome<()> {
     rounds.print(arguments.json)
 }
 
-fn start(arguments: &Arguments) -> Outcome<Vec<Cluster>> {
-    let programs = [
-        std::env::current_exe()?.with_file_name(SYSTEMS[0]),
-        peer_file(&arguments.peers_dir, SYSTEMS[1])?,
-    ];
-    let start = |number: usize| {
-        let (name, port) = (SYSTEMS[number], etcd::BASE_PORT + 20 * number as u16);
-        let (members, endpoints) = etcd::start_program(
-            &programs[number],
-            Processes::new(&arguments.dir)?,
-            port,
-            &Site::default(),
-        )?;
-        grpc::wait_for_leader(&endpoints).map(|()| Cluster {
+fn start(arguments: &Arguments) -> Outcome<Vec<Members>> {
+    let start = |name| {
+        let nodes = etcd::start(name, &arguments.peers_dir, &Site::shared(&arguments.dir))?;
+        Ok(Members {
             name,
-            members,
-            endpoints,
+            endpoints: nodes.servers(),
+            nodes,
         })
     };
-    (0..2).map(start).collect()
+    SYSTEMS.into_iter().map(start).collect()
 }
 
-impl Cluster {
+impl Members {
     /// Waits until the cluster is idle, so that delayed writes do not affect the next measurement.
     /// Returns a meter for the cluster.
     fn settle(&self) -> Outcome<Meter> {
-        let meter = Meter::new(self.members.ids(), self.members.directory())?;
-        meter.wait_until_idle().map(|()| meter)
+        wait_until_idle(&self.nodes.process_ids())?;
+        Meter::new(self.nodes.process_ids(), self.nodes.directory())
     }
 
     fn leader(&self) -> Outcome<usize> {
@@ -151,7 +141,7 @@ impl Cluster {
             };
             put().await?;
             sleep(Duration::from_secs(1)).await;
-            self.members.cluster.signal(leader as i32, signal)?;
+            self.nodes.cluster.signal(leader as i32, signal)?;
             let (start, mut probes) = (Instant::now(), JoinSet::new());
             let patient = async {
                 loop {
@@ -188,7 +178,7 @@ impl Cluster {
 
     /// Restarts `member` and returns the time until it serves a linearizable read.
     fn restart(&mut self, member: usize) -> Outcome<Duration> {
-        self.members.restart(member)?;
+        self.nodes.restart(member)?;
         let (start, read) = (Instant::now(), async || {
             connect(&self.endpoints[member])
                 .await?
@@ -239,12 +229,15 @@ impl Cluster {
         let (name, follower) = (self.name, (self.leader()? + 1) % 3);
         let mut add =
             |figure, value| rounds.add(name, &format!("{} keys: {figure}", keys.end), value);
-        add("MiB after the load", resident_mib(&self.members.ids())?);
+        add(
+            "MiB after the load",
+            resident_mib(&self.nodes.process_ids())?,
+        );
         for _ in 0..starts {
             add("start ms", self.restart(follower)?.as_secs_f64() * 1e3);
             add(
                 "MiB after a start",
-                resident_mib(&[self.members.ids()[follower]])?,
+                resident_mib(&[self.nodes.process_ids()[follower]])?,
             );
         }
         Ok(())

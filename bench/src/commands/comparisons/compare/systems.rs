@@ -1,0 +1,90 @@
+//! The systems and clients that `compare` measures.
+
+use super::{Arguments, Peer};
+use crate::clients::{FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats, require_peers};
+use crate::measure::sweep::Subject;
+use crate::measure::{Outcome, Plan, names};
+use crate::systems::echo::Echo;
+use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
+use crate::systems::quorate::{Quorum, Setup};
+use crate::systems::site::Site;
+use crate::systems::{self, Cluster, etcd};
+use std::rc::Rc;
+
+pub(super) const QUORATE: &str = "quorate";
+pub(super) const NATS: &str = "nats (sync always)";
+pub(super) const KAFKA_UNFLUSHED: &str = "kafka (defaults, not flushed)";
+pub(super) const KAFKA_FLUSHED: &str = "kafka (flushed)";
+pub(super) const BATCHED_UNFLUSHED: &str = "kafka (defaults), librdkafka";
+pub(super) const BATCHED_FLUSHED: &str = "kafka (flushed), librdkafka";
+
+/// Returns whether `subject` also runs the open loops, and every record size.
+pub(super) fn runs_all_loads(subject: &Subject<'_>) -> bool {
+    matches!(
+        subject.system,
+        QUORATE | names::ETCD | KAFKA_UNFLUSHED | KAFKA_FLUSHED
+    )
+}
+
+/// Starts and warms up the chosen systems. Quorate comes first.
+pub(super) fn start(arguments: &Arguments) -> Outcome<Vec<Subject<'static>>> {
+    let peers = &arguments.peers_dir;
+    let site = &Site::shared(&arguments.dir);
+    let start_quorum = |is_unpinned| {
+        let quorum = Quorum::start(&Setup {
+            is_unpinned,
+            ..Setup::new(arguments.quorate.as_deref(), &arguments.dir)
+        })?;
+        quorum.wait_until_quiet().map(|_| Rc::new(quorum))
+    };
+    let requests = |topic| {
+        move |servers: &[String], plan: &Plan| load::run(&leader::find(servers, topic)?, plan)
+    };
+    let batches = |topic| {
+        move |servers: &[String], plan: &Plan| librdkafka::run(servers, topic, FIVE_BATCHES, plan)
+    };
+    let quorum = start_quorum(arguments.unpinned)?;
+    let mut subjects = vec![quorum.subject(QUORATE, requests(TOPIC))];
+    if !arguments.unpinned {
+        subjects.push(start_quorum(true)?.subject("quorate, not pinned", requests(TOPIC)));
+    }
+    for peer in &arguments.peers {
+        match peer {
+            Peer::Echo => {
+                let echo = Rc::new(Echo::start()?);
+                let leader = echo.leader();
+                subjects.push(echo.subject("echo", move |_, plan| load::run(&leader, plan)));
+            }
+            Peer::Etcd => {
+                let nodes = Rc::new(etcd::start(names::ETCD, peers, site)?);
+                subjects.push(nodes.subject(names::ETCD, grpc::run));
+            }
+            Peer::Nats => {
+                let nodes = systems::nats::start(peers, site, &nats::LOG)?;
+                subjects.push(nodes.subject(NATS, |_, plan| nats::run(plan)));
+            }
+            Peer::Kafka => {
+                let nodes = kafka::start(peers, site, &[UNFLUSHED, FLUSHED])?;
+                subjects.extend([
+                    nodes.subject(KAFKA_UNFLUSHED, requests(UNFLUSHED)),
+                    nodes.subject(KAFKA_FLUSHED, requests(FLUSHED)),
+                    quorum.subject("quorate, librdkafka", batches(TOPIC)),
+                    nodes.subject(BATCHED_UNFLUSHED, batches(UNFLUSHED)),
+                    nodes.subject(BATCHED_FLUSHED, batches(FLUSHED)),
+                ]);
+            }
+            // These servers generate their own load, so they are measured separately.
+            Peer::KafkaRaft => require_peers()?,
+        }
+    }
+    for subject in &subjects {
+        // Kafka's commits take ten times as long until the JIT compiler has run.
+        let is_java = subject.system.starts_with("kafka");
+        let seconds = if is_java { 10.0 } else { 1.0 };
+        // A single client exercises different code paths than concurrent clients do.
+        for clients in [16, 1] {
+            subject.measure(&Plan::closed(clients, seconds).without_warm_up())?;
+        }
+    }
+    Ok(subjects)
+}
