@@ -13,6 +13,7 @@ pub(crate) mod pacing;
 pub(crate) mod plan;
 pub(crate) mod plot;
 pub(crate) mod rounds;
+pub(crate) mod statistics;
 pub(crate) mod sweep;
 pub(crate) mod table;
 pub(crate) mod tasks;

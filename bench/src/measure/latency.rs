@@ -12,12 +12,6 @@ use std::time::{Duration, UNIX_EPOCH};
 /// The upper limit of the histogram. Longer latencies are clamped.
 const LATENCY_MAX: Duration = Duration::from_secs(60);
 
-/// Returns the median, or `None` if `values` is empty.
-pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
-    values.sort_unstable_by(f64::total_cmp);
-    values.get(values.len() / 2).copied()
-}
-
 /// A histogram of latencies, kept in nanoseconds with three significant digits.
 pub(crate) struct Latencies {
     histogram: Histogram<u64>,

@@ -1,6 +1,6 @@
 //! Collects the per-round values of named metrics for several systems.
 
-use super::latency::median;
+use super::statistics::median;
 use super::{Outcome, output};
 use serde::{Deserialize, Serialize};
 

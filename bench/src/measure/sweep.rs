@@ -1,14 +1,15 @@
-//! The method that `rivals` and `hosts` share: running systems take turns under each load.
+//! Lets running systems take turns, so that drift in the machine's speed affects all of them.
 //!
-//! Every load runs for several rounds, and the order of the systems is reversed in each round. All
-//! runs are kept, so that `summary` can give their median and range. Open loops rise in rate until
-//! each system has fallen behind.
+//! Every comparison gets its rounds from [`turns`]. A [`Sweep`] repeats them under each load, and
+//! keeps all runs, so that `summary` can give their median and range. Its open loops rise in rate
+//! until each system has fallen behind.
 
 mod cpu;
 pub(crate) mod summary;
 
-use super::latency::{HistogramLog, median};
+use super::latency::HistogramLog;
 use super::plan::OPEN_LOOP_CLIENTS;
+use super::statistics::median;
 use super::{Latencies, Outcome, Plan};
 use clap::value_parser;
 use cpu::CpuMeter;
@@ -40,6 +41,47 @@ pub(crate) fn parse_seconds(text: &str) -> Result<f64, &'static str> {
         .ok()
         .filter(|seconds| (0.01..=86_400.0).contains(seconds));
     seconds.ok_or("give a number from 0.01 to 86400")
+}
+
+/// The way in which the order of the systems changes from one round to the next.
+#[derive(Clone, Copy)]
+pub(crate) enum Order {
+    Fixed,
+    Reversed,
+    /// Each round begins one system later. Among three or more, none runs twice in a row.
+    Rotated,
+}
+
+/// Returns the round, counted from 1, and the index of the system for each run.
+pub(crate) fn turns(systems: usize, rounds: usize, order: Order) -> Vec<(usize, usize)> {
+    let mut indexes = Vec::from_iter(0..systems);
+    let mut turns = Vec::new();
+    for round in 1..=rounds {
+        turns.extend(indexes.iter().map(|index| (round, *index)));
+        match order {
+            Order::Reversed => indexes.reverse(),
+            Order::Rotated if systems > 0 => indexes.rotate_left(1),
+            _ => {}
+        }
+    }
+    turns
+}
+
+/// Calls `run` for each turn, and returns the results of each system in the order of the rounds.
+pub(crate) fn take_turns<S, T>(
+    systems: &[S],
+    rounds: usize,
+    order: Order,
+    mut run: impl FnMut(&S) -> Outcome<T>,
+) -> Outcome<Vec<Vec<T>>> {
+    let mut results = Vec::from_iter(systems.iter().map(|_| Vec::new()));
+    for (round, index) in turns(systems.len(), rounds, order) {
+        if results.iter().all(|own| own.len() < round) {
+            eprintln!("round {round} of {rounds}");
+        }
+        results[index].push(run(&systems[index])?);
+    }
+    Ok(results)
 }
 
 type Client<'a> = Box<dyn Fn(&Plan) -> Outcome<Latencies> + 'a>;
@@ -105,7 +147,7 @@ pub(crate) struct Run {
     pub(crate) connections: usize,
     /// The offered commits per second of an open loop.
     pub(crate) rate: Option<u32>,
-    pub(crate) round: u16,
+    pub(crate) round: usize,
     pub(crate) seconds: f64,
     /// The commits per second of a closed loop.
     pub(crate) commits_per_s: Option<f64>,
@@ -198,39 +240,38 @@ impl<'a> Sweep<'a> {
 
     /// Runs all rounds of one load, and returns the median latency of each subject.
     fn measure(&mut self, subjects: &[&Subject<'_>], plan: &Plan) -> Outcome<Vec<Option<f64>>> {
-        let mut order =
-            Vec::from_iter((0..subjects.len()).filter(|index| (subjects[*index].suits)(plan)));
+        let mut takes_part = Vec::from_iter(subjects.iter().map(|subject| (subject.suits)(plan)));
         let mut medians = vec![Vec::new(); subjects.len()];
-        for round in 1..=self.method.rounds {
-            for index in order.clone() {
-                let subject = subjects[index];
-                let is_own =
-                    |run: &Run| run.system == subject.system && run.variant == subject.variant;
-                let rate = plan.rate.map(|rate| rate as u32);
-                let has_passed = self
-                    .runs
-                    .iter()
-                    .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
-                match self.run_once(subject, plan, round) {
-                    Ok(run) => {
-                        medians[index].extend(run.p50_us);
-                        self.runs.push(run);
-                    }
-                    Err(error) if self.expects_overload && has_passed => {
-                        eprintln!("{error}. The system counts as saturated");
-                        self.runs.retain(|run| !is_own(run) || run.rate != rate);
-                        order.retain(|other| *other != index);
-                        medians[index] = vec![f64::INFINITY];
-                    }
-                    Err(error) => return Err(error),
-                }
+        for (round, index) in turns(subjects.len(), self.method.rounds.into(), Order::Reversed) {
+            if !takes_part[index] {
+                continue;
             }
-            order.reverse();
+            let subject = subjects[index];
+            let is_own = |run: &Run| run.system == subject.system && run.variant == subject.variant;
+            let rate = plan.rate.map(|rate| rate as u32);
+            let has_passed = self
+                .runs
+                .iter()
+                .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
+            match self.run_once(subject, plan, round) {
+                Ok(run) => {
+                    medians[index].extend(run.p50_us);
+                    self.runs.push(run);
+                }
+                Err(error) if self.expects_overload && has_passed => {
+                    eprintln!("{error}. The system counts as saturated");
+                    self.runs.retain(|run| !is_own(run) || run.rate != rate);
+                    takes_part[index] = false;
+                    medians[index] = vec![f64::INFINITY];
+                }
+                Err(error) => return Err(error),
+            }
         }
+
         Ok(medians.into_iter().map(median).collect())
     }
 
-    fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: u16) -> Outcome<Run> {
+    fn run_once(&mut self, subject: &Subject<'_>, plan: &Plan, round: usize) -> Outcome<Run> {
         let load = match plan.rate {
             Some(rate) => format!("{rate} per second"),
             None if plan.connections == 1 => format!("{} in flight", plan.clients),
@@ -288,6 +329,13 @@ mod tests {
             (0..2).for_each(|_| latencies.record(Duration::from_millis(millis)));
             Ok(latencies)
         })
+    }
+
+    #[test]
+    fn each_rotated_round_begins_one_system_later() {
+        let expected = [(1, 0), (1, 1), (1, 2), (2, 1), (2, 2), (2, 0)];
+        assert_eq!(turns(3, 2, Order::Rotated), expected);
+        assert_eq!(turns(0, 2, Order::Rotated), []);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Stores result tables as CSV files and renders them as Markdown.
 
 use super::Outcome;
-use super::latency::median;
 use super::rounds::Rounds;
+use super::statistics::{self, median_and_range};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
@@ -66,20 +66,6 @@ pub(crate) fn read(path: &Path) -> Outcome<Vec<Value>> {
     Ok(rows)
 }
 
-pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
-    values.retain(|value| value.is_finite());
-    let lowest = values.iter().copied().fold(f64::INFINITY, f64::min);
-    let highest = values.iter().copied().fold(0.0, f64::max);
-    let Some(median) = median(values) else {
-        return "-".to_owned();
-    };
-    let step = 0.1_f64.powi(digits as i32);
-    if highest > 0.0 && highest < step / 2.0 {
-        return format!("below {step:.digits$}");
-    }
-    format!("{median:.digits$} ({lowest:.digits$} to {highest:.digits$})")
-}
-
 /// Renders two tables: the ratios of the first system to each other system, and the absolute
 /// results.
 pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
@@ -88,18 +74,12 @@ pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
     for ours in all.0.iter().filter(|series| series.system == systems[0]) {
         let (mut relative, mut own) = (vec![ours.figure.clone()], vec![ours.figure.clone()]);
         for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
+            let digits = usize::from(ours.rounds[0] < 30.0);
             relative.push(median_and_range(
-                ours.rounds
-                    .iter()
-                    .zip(rounds)
-                    .map(|(ours, other)| ours / other)
-                    .collect(),
+                statistics::ratios(&ours.rounds, rounds),
                 2,
             ));
-            own.push(median_and_range(
-                rounds.to_vec(),
-                usize::from(ours.rounds[0] < 30.0),
-            ));
+            own.push(median_and_range(rounds.to_vec(), digits));
         }
         relative.remove(1);
         ratios += &line(&relative);

@@ -5,8 +5,8 @@ use super::{Report, list, number, words};
 use crate::commands::comparisons::keys::{
     CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE,
 };
-use crate::measure::Outcome;
-use crate::measure::table::{self, median_and_range};
+use crate::measure::statistics::median_and_range;
+use crate::measure::{Outcome, table};
 use crate::systems::quorate::flush_method;
 use serde_json::Value;
 

@@ -11,7 +11,7 @@ mod sustained;
 mod systems;
 
 use crate::measure::meter::{Meter, Usage, wait_until_idle};
-use crate::measure::sweep::Subject;
+use crate::measure::sweep::{Order, Subject, turns};
 use crate::measure::{Latencies, Outcome, Plan, output};
 use clap::ValueEnum;
 use rustix::fs::syncfs;
@@ -192,12 +192,8 @@ fn measure<'a>(
     };
     let chosen: Vec<&Subject<'static>> = chosen.collect();
     let mut cells: Vec<Cell> = chosen.iter().map(|_| Cell::new()).collect();
-    for round in 0..arguments.rounds {
-        // Rotate the order, so that the same system does not always run first.
-        let first = round * chosen.len() / arguments.rounds;
-        for index in (0..chosen.len()).cycle().skip(first).take(chosen.len()) {
-            cells[index].add_block(arguments, chosen[index], &plan)?;
-        }
+    for (_, index) in turns(chosen.len(), arguments.rounds, Order::Rotated) {
+        cells[index].add_block(arguments, chosen[index], &plan)?;
     }
     let rows = chosen.iter().zip(&cells);
     Ok(rows

@@ -3,9 +3,9 @@
 
 use crate::clients::key_calls::{self, Call, connect};
 use crate::clients::{etcd_keys, nats_keys};
-use crate::measure::latency::median;
 use crate::measure::meter::settle;
-use crate::measure::sweep::Subject;
+use crate::measure::statistics::median;
+use crate::measure::sweep::{Order, Subject, take_turns};
 use crate::measure::tasks::block_on;
 use crate::measure::{Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
 }
 
 /// The per-round results of one operation on one system.
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 struct Row {
     name: &'static str,
     /// The median latency with one client, for each round.
@@ -56,53 +56,43 @@ struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let Arguments {
-        seconds,
-        rounds,
-        json,
-        ..
-    } = *arguments;
+    let seconds = arguments.seconds;
     let duration = Duration::try_from_secs_f64(seconds).unwrap_or_default();
-    if rounds == 0 || duration.is_zero() {
+    if arguments.rounds == 0 || duration.is_zero() {
         return Err("--rounds and --seconds must be above 0".into());
     }
     let setup = arguments.home.setup();
     eprintln!("starting etcd, NATS and two quorums");
     let subjects = start(&arguments.peers_dir, &setup.unpinned())?;
-    let mut rows = subjects.each_ref().map(|subject| Row {
-        name: subject.system,
-        ..Row::default()
-    });
-    for round in 1..=rounds {
-        for index in (0..subjects.len())
-            .cycle()
-            .skip(round - 1)
-            .take(subjects.len())
-        {
-            let subject = &subjects[index];
-            let name = subject.system;
-            let block = |clients| {
-                let plan = Plan {
-                    warm_up: duration / 4,
-                    ..Plan::closed(clients, seconds)
-                };
-                subject.measure(&plan)
+    let results = take_turns(&subjects, arguments.rounds, Order::Rotated, |subject| {
+        let name = subject.system;
+        let block = |clients| {
+            let plan = Plan {
+                warm_up: duration / 4,
+                ..Plan::closed(clients, seconds)
             };
-            let p50 = block(1)?.known_quantile_us(0.5);
-            let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
-            let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
-            settle(&subject.cpu.nodes, setup.parent)?;
-            eprintln!("round {round} of {rounds}: {}", text(name, p50, rate));
-            rows[index].p50_us.push(p50);
-            rows[index].calls_per_s.push(rate);
-        }
+            subject.measure(&plan)
+        };
+        let p50 = block(1)?.known_quantile_us(0.5);
+        let p50 = p50.ok_or_else(|| format!("{name}: too few calls. Raise --seconds"))?;
+        let rate = block(IN_FLIGHT)?.count() as f64 / seconds;
+        settle(&subject.cpu.nodes, setup.parent)?;
+        eprintln!("{}", text(name, p50, rate));
+        Ok((p50, rate))
+    })?;
+    let mut rows = Vec::new();
+    for (subject, rounds) in subjects.iter().zip(results) {
+        let (p50_us, calls_per_s): (Vec<_>, Vec<_>) = rounds.into_iter().unzip();
+        let p50 = median(p50_us.clone()).unwrap_or_default();
+        let rate = median(calls_per_s.clone()).unwrap_or_default();
+        output::print_line(arguments.json, text(subject.system, p50, rate));
+        rows.push(Row {
+            name: subject.system,
+            p50_us,
+            calls_per_s,
+        });
     }
-    for row in &rows {
-        let [p50, rate] =
-            [&row.p50_us, &row.calls_per_s].map(|all| median(all.clone()).unwrap_or_default());
-        output::print_line(json, text(row.name, p50, rate));
-    }
-    output::finish(json, &rows)
+    output::finish(arguments.json, &rows)
 }
 
 fn text(name: &str, p50: f64, rate: f64) -> String {

@@ -6,6 +6,7 @@ pub(crate) mod node;
 use crate::clients::load;
 use crate::measure::meter::{Meter, resident_mib, settle};
 use crate::measure::rounds::Rounds;
+use crate::measure::sweep::{Order, turns};
 use crate::measure::{Outcome, Plan};
 use crate::systems::Cluster;
 use crate::systems::processes::{Processes, peer_file, poll_with_pause};
@@ -53,12 +54,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let (setup, own) = (arguments.home.setup(), std::env::current_exe()?);
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
-        Library::start(
-            name,
-            &peer_file(&arguments.peers_dir, &format!("{name}-node"))?,
-            None,
-            setup.parent,
-        )
+        let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;
+        Library::start(name, &program, None, setup.parent)
     };
     let embedded = |name| Library::start(name, &own, Some("library-node"), setup.parent);
     let mut libraries = [
@@ -70,12 +67,14 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let servers = Quorum::start(&setup.unpinned())?;
     servers.wait_until_quiet()?;
     let mut rounds = Rounds::default();
-    for round in 1..=arguments.rounds {
-        eprintln!("round {round} of {}", arguments.rounds);
-        for library in &mut libraries {
+    // The last turn is that of the servers.
+    for (round, index) in turns(libraries.len() + 1, arguments.rounds, Order::Rotated) {
+        if let Some(library) = libraries.get_mut(index) {
+            eprintln!("round {round} of {}: {}", arguments.rounds, library.name);
             library
                 .measure(arguments.millis, &mut rounds)
                 .map_err(|error| format!("{}: {error}", library.name))?;
+            continue;
         }
         let plan = Plan {
             record_size: BYTES,
@@ -84,7 +83,6 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let commits = load::run(&servers.leader()?, &plan)?;
         rounds.add(socket, P50, commits.quantile_us(0.5));
         rounds.add(socket, P99, commits.quantile_us(0.99));
-        libraries.rotate_left(1);
     }
     rounds.print(arguments.json)
 }

@@ -9,7 +9,7 @@ use crate::clients::TOPIC;
 use crate::clients::leader::Leader;
 use crate::clients::load::{self, Commit};
 use crate::clients::reader::{self, Reader};
-use crate::measure::latency::median;
+use crate::measure::statistics::median;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};

@@ -12,7 +12,7 @@ use crate::clients::consumer::Consumer;
 use crate::clients::leader::Leader;
 use crate::clients::reader::fill;
 use crate::clients::{TOPIC, load};
-use crate::measure::latency::median;
+use crate::measure::statistics::median;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};

@@ -3,16 +3,15 @@
 
 use crate::clients::leader::Leader;
 use crate::clients::{TOPIC, load, reader};
-use crate::measure::latency::median;
+use crate::measure::statistics::{median, ratios};
+use crate::measure::sweep::{Order, take_turns};
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_client as client;
-use quorate_client::{Client, ClientError, ClientOptions};
+use quorate_client::{ClientBuilder, ClientError};
 use quorate_format::batches;
 use quorate_raft::Offset;
-use quorate_security::ClientSecurity;
-use quorate_wire::ListenerKind;
 use serde::Serialize;
 use std::time::Instant;
 
@@ -50,52 +49,22 @@ struct Row {
     control: Option<f64>,
 }
 
-/// The connection details of one of the leader's listeners.
-struct Listener {
-    leader: Leader,
-    server: (String, u16),
+fn latency_us(leader: &Leader, seconds: f64) -> Outcome<f64> {
+    Ok(load::run(leader, &Plan::one_client(seconds))?.quantile_us(0.5))
 }
 
-impl Listener {
-    fn new(leader: Leader) -> Outcome<Self> {
-        let (host, port) = leader.address.rsplit_once(':').ok_or("no port")?;
-        let server = (host.to_owned(), port.parse()?);
-        Ok(Self { leader, server })
-    }
+fn commits_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
+    Ok(load::run(leader, &Plan::closed(CLIENTS, seconds))?.count() as f64 / seconds)
+}
 
-    fn plan(clients: usize, seconds: f64) -> Plan {
-        Plan::closed(clients, seconds)
-    }
-
-    fn latency_us(&self, seconds: f64) -> Outcome<f64> {
-        let latencies = load::run(&self.leader, &Self::plan(1, seconds))?;
-        Ok(latencies.quantile_us(0.5))
-    }
-
-    fn commits_per_s(&self, seconds: f64) -> Outcome<f64> {
-        let latencies = load::run(&self.leader, &Self::plan(CLIENTS, seconds))?;
-        Ok(latencies.count() as f64 / seconds)
-    }
-
-    fn read_mb_per_s(&self, seconds: f64) -> Outcome<f64> {
-        let security = self.leader.security.clone();
-        Ok(client::run(read(&self.server, security, seconds))??)
-    }
+fn read_mb_per_s(leader: &Leader, seconds: f64) -> Outcome<f64> {
+    Ok(client::run(read(leader, seconds))??)
 }
 
 /// Reads the log repeatedly for `seconds`, and returns the throughput in MB/s.
-async fn read(
-    server: &(String, u16),
-    security: ClientSecurity,
-    seconds: f64,
-) -> Result<f64, ClientError> {
-    let servers = std::slice::from_ref(server);
-    let (kind, options) = (ListenerKind::Client, ClientOptions::default());
-    let client = Client::builder(servers, kind)
-        .options(options)
-        .security(security)
-        .connect();
-    let mut client = client.await?;
+async fn read(leader: &Leader, seconds: f64) -> Result<f64, ClientError> {
+    let builder = ClientBuilder::new(leader.address.clone()).security(leader.security.clone());
+    let mut client = builder.connect().await?;
     let start = Instant::now();
     let (mut next, mut bytes) = (Offset(0), 0);
     while start.elapsed().as_secs_f64() < seconds {
@@ -107,7 +76,7 @@ async fn read(
     Ok(bytes as f64 / 1e6 / start.elapsed().as_secs_f64())
 }
 
-type Measure = fn(&Listener, f64) -> Outcome<f64>;
+type Measure = fn(&Leader, f64) -> Outcome<f64>;
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(&Setup {
@@ -116,12 +85,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     })?;
     quorum.wait_until_quiet()?;
     let measures: [(&str, Measure); 3] = [
-        ("p50 of one client, in us", Listener::latency_us),
-        ("commits per second, 256 in flight", Listener::commits_per_s),
-        (
-            "MB per second that one client reads",
-            Listener::read_mb_per_s,
-        ),
+        ("p50 of one client, in us", latency_us),
+        ("commits per second, 256 in flight", commits_per_s),
+        ("MB per second that one client reads", read_mb_per_s),
     ];
     let mut rows = Vec::new();
     for (what, measure) in measures {
@@ -130,22 +96,19 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         }
         let leading = quorum.wait_until_quiet()?;
         let (addresses, security) = quorum.encrypted()?;
-        let plain = Listener::new(quorum.leader()?)?;
-        let encrypted = Listener::new(Leader {
+        let encrypted = Leader {
             address: addresses[usize::try_from(leading - 1)?].clone(),
             security,
             ..quorum.leader()?
+        };
+        let listeners = [quorum.leader()?, encrypted];
+        let results = take_turns(&listeners, arguments.rounds, Order::Fixed, |listener| {
+            measure(listener, arguments.seconds)
         })?;
-        let mut all = [Vec::new(), Vec::new(), Vec::new()];
-        for _ in 0..arguments.rounds {
-            let before = measure(&plain, arguments.seconds)?;
-            let after = measure(&encrypted, arguments.seconds)?;
-            for (kept, figure) in all.iter_mut().zip([before, after, after / before]) {
-                kept.push(figure);
-            }
-        }
-        let control = median(all[0].windows(2).map(|two| two[1] / two[0]).collect());
-        let [plain, encrypted, ratio] = all.map(|figures| median(figures).unwrap_or_default());
+        let control = median(results[0].windows(2).map(|two| two[1] / two[0]).collect());
+        let plain = median(results[0].clone()).unwrap_or_default();
+        let encrypted = median(results[1].clone()).unwrap_or_default();
+        let ratio = median(ratios(&results[1], &results[0])).unwrap_or_default();
         output::print_line(
             arguments.json,
             format!("{what}: plain {plain:.0}, encrypted {encrypted:.0}, ratio {ratio:.2}"),

@@ -8,6 +8,8 @@
 //! is measured too, to show the relays' own overhead.
 
 use crate::clients::load;
+use crate::measure::statistics::Spread;
+use crate::measure::sweep::{Order, take_turns};
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use serde::Serialize;
@@ -181,8 +183,14 @@ fn measure(
         );
     }
     for plan in &plans {
-        for row in in_turn(arguments.rounds, trials, plan)? {
-            let row = Row { delay_ms, ..row };
+        // A quorum that runs twice in a row is still preallocating its next segment, which costs
+        // about 10%.
+        let blocks = take_turns(trials, arguments.rounds, Order::Rotated, |trial| {
+            trial.run(plan)
+        })?;
+        for (trial, own) in trials.iter().zip(&blocks) {
+            let mut row = row(&trial.setting, plan, own, &blocks[0]);
+            row.delay_ms = delay_ms;
             output::print_line(arguments.json, row.text());
             rows.push(row);
         }
@@ -190,34 +198,12 @@ fn measure(
     Ok(())
 }
 
-/// Runs `plan` on each trial in every round, and returns one result row per trial.
-fn in_turn(rounds: usize, trials: &[&Trial], plan: &Plan) -> Outcome<Vec<Row>> {
-    let mut blocks: Vec<Vec<Latencies>> = trials.iter().map(|_| Vec::new()).collect();
-    for round in 0..rounds {
-        eprintln!("round {} of {rounds}", round + 1);
-        // Rotate the order instead of reversing it. A quorum that runs twice in a row is still
-        // preallocating its next segment, which costs about 10%.
-        for place in 0..trials.len() {
-            let index = (place + round) % trials.len();
-            blocks[index].push(trials[index].run(plan)?);
-        }
-    }
-    let rows = trials.iter().zip(&blocks);
-    Ok(rows
-        .map(|(trial, own)| row(&trial.setting, plan, own, &blocks[0]))
-        .collect())
-}
-
 fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) -> Row {
     let ratios = |figure: &dyn Fn(&Latencies) -> f64| {
         let pairs = own.iter().zip(defaults);
-        let mut ratios: Vec<f64> = pairs
-            .map(|(own, defaults)| round(figure(own) / figure(defaults)))
-            .collect();
-        ratios.sort_unstable_by(f64::total_cmp);
-        ratios
+        let ratios = pairs.map(|(own, defaults)| round(figure(own) / figure(defaults)));
+        Spread::of(ratios.collect()).expect("there is at least one round")
     };
-    let median = |sorted: &[f64]| sorted[sorted.len() / 2];
     let p50 = ratios(&|block| block.quantile_us(0.5));
     let mut all = Latencies::new();
     own.iter().for_each(|block| all.add(block));
@@ -230,10 +216,10 @@ fn row(setting: &str, plan: &Plan, own: &[Latencies], defaults: &[Latencies]) ->
         p50_us: all.quantile_us(0.5),
         p99_us: all.quantile_us(0.99),
         commits_per_s: (all.count() as f64 / seconds).round(),
-        p50_ratio: median(&p50),
-        p50_ratio_range: [p50[0], p50[p50.len() - 1]],
-        p99_ratio: median(&ratios(&|block| block.quantile_us(0.99))),
-        commits_ratio: median(&ratios(&|block| block.count() as f64)),
+        p50_ratio: p50.median,
+        p50_ratio_range: [p50.lowest, p50.highest],
+        p99_ratio: ratios(&|block| block.quantile_us(0.99)).median,
+        commits_ratio: ratios(&|block| block.count() as f64).median,
     }
 }
 

@@ -3,8 +3,8 @@
 
 use crate::clients::key_calls::connect;
 use crate::commands::local_quorum::reading::evict_from_cache;
-use crate::measure::latency::median;
 use crate::measure::meter::number_after;
+use crate::measure::statistics::median;
 use crate::measure::tasks::{all, block_on};
 use crate::measure::{Latencies, Outcome, output};
 use crate::systems::Cluster;

@@ -5,8 +5,8 @@
 //! sequential reads of the same files, and medians are reported. When run as root, the benchmark
 //! drops the file system caches before each clean open.
 
-use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, NewRecord};

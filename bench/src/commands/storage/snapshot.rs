@@ -3,8 +3,8 @@
 //!
 //! The log has one record per key, so the whole state is new. The log is deleted at the end.
 
-use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};

@@ -1,7 +1,7 @@
 //! The `start` benchmark, which measures how soon a killed node accepts appends again, by log size.
 
 use crate::clients::{TOPIC, reader};
-use crate::measure::latency::median;
+use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
 use crate::systems::quorate::QuorumArguments;
 use quorate_testbed::Voters;

@@ -2,8 +2,8 @@
 
 use super::Run;
 use crate::measure::Outcome;
-use crate::measure::latency::median;
 use crate::measure::plot::{self, Labels};
+use crate::measure::statistics::{Spread, rounded};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -89,54 +89,6 @@ impl Figure {
             _ => one.highest < other.lowest,
         }
     }
-}
-
-/// The median and range of repeated measurements.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct Spread {
-    pub(crate) median: f64,
-    lowest: f64,
-    highest: f64,
-}
-
-impl Spread {
-    pub(crate) fn of(values: Vec<f64>) -> Option<Self> {
-        Some(Self {
-            lowest: values.iter().copied().reduce(f64::min)?,
-            highest: values.iter().copied().reduce(f64::max)?,
-            median: median(values)?,
-        })
-    }
-
-    /// Formats a table cell, which is a dash if nothing was measured.
-    pub(crate) fn cell(spread: Option<Self>) -> String {
-        spread.map_or("-".to_owned(), |spread| {
-            let [median, lowest, highest] =
-                [spread.median, spread.lowest, spread.highest].map(|value| rounded(value, 3));
-            match lowest == highest {
-                true => median,
-                false => format!("{median} ({lowest} to {highest})"),
-            }
-        })
-    }
-}
-
-/// Formats a number with thousands separators, at most `digits` significant digits, and at most
-/// two decimals.
-pub(crate) fn rounded(value: f64, digits: i32) -> String {
-    let decimals = (digits - 1 - value.max(1.0).log10().floor() as i32).min(2);
-    let scale = 10_f64.powi(decimals.abs());
-    let value = match decimals {
-        0.. => (value * scale).round() / scale,
-        _ => (value / scale).round() * scale,
-    };
-    let mut text = value.to_string();
-    let mut position = text.find('.').unwrap_or(text.len());
-    while position > 3 {
-        position -= 3;
-        text.insert(position, ',');
-    }
-    text
 }
 
 pub(crate) struct Summary<'a>(pub(crate) &'a [Run]);

@@ -1,6 +1,6 @@
 //! The section about the CPU time of each loop, and the rate that dedicated cores could reach.
 
-use crate::measure::sweep::summary::rounded;
+use crate::measure::statistics::rounded;
 use crate::measure::table;
 use crate::report::{number, words};
 use serde_json::Value;

@@ -6,8 +6,9 @@ use crate::measure::names::{
     AERON, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
 };
 use crate::measure::plot::distinct;
+use crate::measure::statistics::Spread;
 use crate::measure::sweep::Run;
-use crate::measure::sweep::summary::{Figure, Load, Spread, Summary, Table};
+use crate::measure::sweep::summary::{Figure, Load, Summary, Table};
 use crate::measure::table::{self, markdown};
 use crate::report::origin::{self, Origin};
 use crate::report::{Report, number, words};

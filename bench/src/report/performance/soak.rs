@@ -1,7 +1,7 @@
 //! The page about one long run with retention.
 
 use crate::measure::plot::{self, Labels};
-use crate::measure::sweep::summary::{Spread, rounded};
+use crate::measure::statistics::{Spread, rounded};
 use crate::measure::{Outcome, table};
 use crate::report::Report;
 use serde_json::Value;

@@ -1,9 +1,9 @@
 //! The page of the performance report.
 
 use super::{Figures, Part, Written, compared, costs, loops};
-use crate::measure::latency::median;
 use crate::measure::names::QUORATE;
 use crate::measure::plot::{self, Labels, distinct};
+use crate::measure::statistics::{median, median_and_range};
 use crate::measure::{Outcome, table};
 use crate::report::{Report, number, words};
 use serde_json::Value;
@@ -82,7 +82,7 @@ fn floor(out: &mut String, rows: &[Value]) {
         "\n## The fastest floor\n\nA commit of one client takes {} times as long as the same disk \
          and network work without a protocol,\nin the fastest way that `quorate-bench floor` \
          finds ({}).\n",
-        table::median_and_range(ratios.collect(), 2),
+        median_and_range(ratios.collect(), 2),
         words(way, "method")
     );
 }

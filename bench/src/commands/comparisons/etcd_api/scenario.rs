@@ -3,10 +3,11 @@
 use super::{Arguments, SYSTEMS};
 use crate::clients::etcd_keys;
 use crate::clients::grpc::{self, PUT, PutRequest, ask, connect, connect_to_leader};
-use crate::clients::key_calls::{Call, Store, new_key};
+use crate::clients::key_calls::{Call, Store, client_key, new_key};
 use crate::measure::meter::{Meter, resident_mib, wait_until_idle};
 use crate::measure::rounds::Rounds;
-use crate::measure::tasks::{all, block_on};
+use crate::measure::sweep::{Order, take_turns};
+use crate::measure::tasks::{self, block_on};
 use crate::measure::{Latencies, Outcome, Plan};
 use crate::systems::processes::Processes;
 use crate::systems::site::Site;
@@ -31,14 +32,11 @@ struct Members {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let (mut clusters, mut rounds) = (start(arguments)?, Rounds::default());
-    for round in 1..=arguments.rounds {
-        eprintln!("round {round} of {}", arguments.rounds);
-        clusters
-            .iter()
-            .try_for_each(|one| one.measure_calls(arguments.millis, &mut rounds))?;
-        clusters.reverse();
-    }
+    let clusters = start(arguments)?;
+    let mut rounds = Rounds::default();
+    take_turns(&clusters, arguments.rounds, Order::Reversed, |cluster| {
+        cluster.measure_calls(arguments.millis, &mut rounds)
+    })?;
     drop(clusters);
     let (mut clusters, mut loaded) = (start(arguments)?, 0);
     for (fault, signal) in [("kill", Signal::KILL), ("hang", Signal::STOP)].repeat(arguments.faults)
@@ -108,11 +106,8 @@ impl Members {
             }?;
             let cpu_us = (self.settle()?.read()? - before).servers_cpu_s * 1e6;
             let mut add = |figure, value| {
-                rounds.add(
-                    self.name,
-                    &format!("{call}, {clients} in flight: {figure}"),
-                    value,
-                )
+                let figure = format!("{call}, {clients} in flight: {figure}");
+                rounds.add(self.name, &figure, value);
             };
             add("p50 us", times.quantile_us(0.5));
             add("p99 us", times.quantile_us(0.99));
@@ -163,16 +158,10 @@ impl Members {
                 timeout(TIMEOUT, async { tokio::join!(eager, patient) }).await?,
             )
         })?;
-        rounds.add(
-            self.name,
-            &format!("after a {fault}, the first put: ms"),
-            eager.as_secs_f64() * 1e3,
-        );
-        rounds.add(
-            self.name,
-            &format!("after a {fault}, one client: ms"),
-            patient.as_secs_f64() * 1e3,
-        );
+        for (client, pause) in [("the first put", eager), ("one client", patient)] {
+            let figure = format!("after a {fault}, {client}: ms");
+            rounds.add(self.name, &figure, pause.as_secs_f64() * 1e3);
+        }
         self.restart(leader).map(drop)
     }
 
@@ -213,15 +202,11 @@ impl Members {
                     })
                     .into()
                 };
-                ask::<()>(
-                    &leader,
-                    etcd_keys::TXN,
-                    &TxnRequest {
-                        success: (first..keys.end).take(125).map(put).collect(),
-                        ..TxnRequest::default()
-                    },
-                )
-                .await?;
+                let request = TxnRequest {
+                    success: (first..keys.end).take(125).map(put).collect(),
+                    ..TxnRequest::default()
+                };
+                ask::<()>(&leader, etcd_keys::TXN, &request).await?;
             }
             Ok(())
         })?;
@@ -266,7 +251,7 @@ async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
     );
     stream.next::<WatchResponse>().await?;
     let connections = connect_to_leader(endpoints, plan).await?;
-    let (start, duration) = (Instant::now(), plan.duration);
+    let start = Instant::now();
     let seen = spawn_local(async move {
         let mut delays = Latencies::new();
         while let Some(WatchResponse { events, .. }) = stream.next().await? {
@@ -279,39 +264,22 @@ async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
         }
         Outcome::Err("the watch has ended".into())
     });
-    let puts = all(connections
-        .iter()
-        .cycle()
-        .take(plan.clients)
-        .cloned()
-        .enumerate()
-        .map(|(number, connection)| {
-            let key = Bytes::from([&key[..], number.to_string().as_bytes()].concat());
-            async move {
-                let mut count = 0;
-                while start.elapsed() < duration {
-                    let value = (start.elapsed().as_nanos() as u64)
-                        .to_le_bytes()
-                        .repeat(32)
-                        .into();
-                    ask::<()>(
-                        &connection,
-                        PUT,
-                        &PutRequest {
-                            key: key.clone(),
-                            value,
-                        },
-                    )
-                    .await?;
-                    count += 1;
-                }
-                Ok(count)
-            }
-        }))
-    .await?;
+    let writers = (0..plan.clients).map(|number| {
+        let connection = connections[number % connections.len()].clone();
+        (connection, client_key(&key, number))
+    });
+    let run = tasks::run(plan, writers.collect(), async move |(connection, key)| {
+        let sent = start.elapsed().as_nanos() as u64;
+        let put = PutRequest {
+            key: key.clone(),
+            value: sent.to_le_bytes().repeat(32).into(),
+        };
+        ask(connection, PUT, &put).await
+    });
+    let (puts, _) = run.await?;
     // An empty value ends the watch.
     connections[0].store(&key, &Bytes::new(), None).await?;
     Ok(Some(seen.await??)
-        .filter(|delays| delays.count() == puts.iter().sum::<u64>())
+        .filter(|delays| delays.count() == puts.count())
         .ok_or("a put has no event")?)
 }

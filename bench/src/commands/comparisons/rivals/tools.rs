@@ -1,6 +1,7 @@
 //! Runs Kafka's own three performance tools with their default client settings.
 
 use super::systems::Topic;
+use crate::measure::sweep::{Order, turns};
 use crate::measure::{Outcome, output};
 use crate::systems::processes::{output_of, peer_file};
 use serde::Serialize;
@@ -13,7 +14,7 @@ const LATENCY_RECORDS_DIVISOR: u32 = 150;
 #[derive(Serialize)]
 struct Row {
     system: &'static str,
-    round: u16,
+    round: usize,
     records: u32,
     produced_per_s: f64,
     /// The consumer's rate without the time that it needs to join its group.
@@ -30,55 +31,54 @@ pub(super) fn run(
     json: bool,
 ) -> Outcome<()> {
     let jars = peer_file(peers, "kafka")?.join("*");
-    let (mut order, mut rows) = (Vec::from_iter(topics), Vec::new());
-    for round in 1..=rounds {
-        for topic in &order {
-            let tool = |name: &str, records: u32, flags: &str| -> Outcome<String> {
-                let mut java = Command::new("java");
-                java.args(["-Xmx512m", "-cp"])
-                    .arg(&jars)
-                    .arg("-Duser.language=en");
-                java.arg(format!("org.apache.kafka.tools.{name}"));
-                java.args([
-                    "--bootstrap-server",
-                    &topic.servers.join(","),
-                    "--topic",
-                    topic.name,
-                ]);
-                let text = output_of(
-                    java.args(["--num-records", &records.to_string()])
-                        .args(flags.split(' ')),
-                )?;
-                let last = text.lines().last().unwrap_or_default();
-                output::print_line(
-                    json,
-                    format!("{}, round {round}, {name}: {last}", topic.system),
-                );
-                Ok(text)
-            };
-            let produced = tool(
-                "ProducerPerformance",
-                records,
-                "--record-size 256 --throughput -1",
+    let mut rows = Vec::new();
+    for (round, index) in turns(topics.len(), rounds.into(), Order::Reversed) {
+        let topic = &topics[index];
+        let tool = |name: &str, records: u32, flags: &str| -> Outcome<String> {
+            let mut java = Command::new("java");
+            java.args(["-Xmx512m", "-cp"])
+                .arg(&jars)
+                .arg("-Duser.language=en");
+            java.arg(format!("org.apache.kafka.tools.{name}"));
+            java.args([
+                "--bootstrap-server",
+                &topic.servers.join(","),
+                "--topic",
+                topic.name,
+            ]);
+            let text = output_of(
+                java.args(["--num-records", &records.to_string()])
+                    .args(flags.split(' ')),
             )?;
-            let consumed = tool("ConsumerPerformance", records, "--timeout 60000")?;
-            let timed = tool(
-                "EndToEndLatency",
-                records / LATENCY_RECORDS_DIVISOR,
-                "--record-size 256 --producer-acks all",
-            )?;
-            rows.push(Row {
-                system: topic.system,
-                round,
-                records,
-                produced_per_s: number_after_last(&produced, "records sent,")?,
-                consumed_per_s: number_after_last(&consumed, ",")?,
-                end_to_end_mean_ms: number_after_last(&timed, "Avg latency:")?,
-                end_to_end_p99_ms: number_after_last(&timed, " 99th =")?,
-            });
-        }
-        order.reverse();
+            let last = text.lines().last().unwrap_or_default();
+            output::print_line(
+                json,
+                format!("{}, round {round}, {name}: {last}", topic.system),
+            );
+            Ok(text)
+        };
+        let produced = tool(
+            "ProducerPerformance",
+            records,
+            "--record-size 256 --throughput -1",
+        )?;
+        let consumed = tool("ConsumerPerformance", records, "--timeout 60000")?;
+        let timed = tool(
+            "EndToEndLatency",
+            records / LATENCY_RECORDS_DIVISOR,
+            "--record-size 256 --producer-acks all",
+        )?;
+        rows.push(Row {
+            system: topic.system,
+            round,
+            records,
+            produced_per_s: number_after_last(&produced, "records sent,")?,
+            consumed_per_s: number_after_last(&consumed, ",")?,
+            end_to_end_mean_ms: number_after_last(&timed, "Avg latency:")?,
+            end_to_end_p99_ms: number_after_last(&timed, " 99th =")?,
+        });
     }
+
     output::finish(json, &rows)
 }
 

@@ -3,8 +3,8 @@
 use super::Arguments;
 use super::raw::Raw;
 use super::shape::Shape;
-use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::statistics::median;
 use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;

@@ -2,8 +2,8 @@
 //! the next segment on other appends.
 
 use super::shape;
-use crate::measure::latency::median;
 use crate::measure::machine::io_engine;
+use crate::measure::statistics::median;
 use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;

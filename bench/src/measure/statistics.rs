@@ -1,0 +1,77 @@
+//! Summarizes repeated measurements.
+
+/// Returns the median, or `None` if `values` is empty.
+pub(crate) fn median(mut values: Vec<f64>) -> Option<f64> {
+    values.sort_unstable_by(f64::total_cmp);
+    values.get(values.len() / 2).copied()
+}
+
+/// Divides the results of one system by those of another in the same rounds.
+pub(crate) fn ratios(own: &[f64], other: &[f64]) -> Vec<f64> {
+    let pairs = own.iter().zip(other);
+    pairs.map(|(own, other)| own / other).collect()
+}
+
+/// The median and range of repeated measurements.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Spread {
+    pub(crate) median: f64,
+    pub(crate) lowest: f64,
+    pub(crate) highest: f64,
+}
+
+impl Spread {
+    pub(crate) fn of(values: Vec<f64>) -> Option<Self> {
+        Some(Self {
+            lowest: values.iter().copied().reduce(f64::min)?,
+            highest: values.iter().copied().reduce(f64::max)?,
+            median: median(values)?,
+        })
+    }
+
+    /// Formats a table cell, which is a dash if nothing was measured.
+    pub(crate) fn cell(spread: Option<Self>) -> String {
+        spread.map_or("-".to_owned(), |spread| {
+            let [median, lowest, highest] =
+                [spread.median, spread.lowest, spread.highest].map(|value| rounded(value, 3));
+            match lowest == highest {
+                true => median,
+                false => format!("{median} ({lowest} to {highest})"),
+            }
+        })
+    }
+}
+
+/// Formats a number with thousands separators, at most `digits` significant digits, and at most
+/// two decimals.
+pub(crate) fn rounded(value: f64, digits: i32) -> String {
+    let decimals = (digits - 1 - value.max(1.0).log10().floor() as i32).min(2);
+    let scale = 10_f64.powi(decimals.abs());
+    let value = match decimals {
+        0.. => (value * scale).round() / scale,
+        _ => (value / scale).round() * scale,
+    };
+    let mut text = value.to_string();
+    let mut position = text.find('.').unwrap_or(text.len());
+    while position > 3 {
+        position -= 3;
+        text.insert(position, ',');
+    }
+    text
+}
+
+/// Formats the spread of the finite `values`, with `digits` decimals.
+pub(crate) fn median_and_range(mut values: Vec<f64>, digits: usize) -> String {
+    values.retain(|value| value.is_finite());
+    let step = 0.1_f64.powi(digits as i32);
+    match Spread::of(values) {
+        None => "-".to_owned(),
+        Some(all) if all.highest > 0.0 && all.highest < step / 2.0 => {
+            format!("below {step:.digits$}")
+        }
+        Some(all) => format!(
+            "{:.digits$} ({:.digits$} to {:.digits$})",
+            all.median, all.lowest, all.highest
+        ),
+    }
+}
