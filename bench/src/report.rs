@@ -17,9 +17,10 @@ mod snapshots;
 mod storage;
 
 use crate::measure::Outcome;
-use crate::measure::table::number;
+use crate::measure::rounds::Rounds;
 use crate::systems::quorate::{FLUSH_METHOD, flush_method};
 use origin::Origin;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -208,36 +209,36 @@ impl Report<'_> {
         }
     }
 
-    /// Works like [`Self::measure`], and keeps the output as the page's raw data.
-    fn measure_and_keep(&self, arguments: &[&str]) -> Outcome<Value> {
-        let figures = self.measure(arguments)?;
+    /// Runs a comparison with other systems, and keeps its output as the page's raw data.
+    fn measure_rounds(&self, line: &str) -> Outcome<Rounds> {
+        let figures: Value = self.measure_with(line, &[self.peers_flag()])?;
         fs::write(self.file_path("rounds", "json"), format!("{figures:#}\n"))?;
-        Ok(figures)
+        Ok(serde_json::from_value(figures)?)
     }
 
-    /// Runs this program with `arguments` and `--json`, and returns its output.
-    fn measure(&self, arguments: &[&str]) -> Outcome<Value> {
-        eprintln!("quorate-bench {}", arguments.join(" "));
+    fn peers_flag(&self) -> String {
+        format!("--peers-dir={}", self.arguments.peers_dir.display())
+    }
+
+    /// Runs this program with the words of `line`, and returns its rows.
+    fn measure<T: DeserializeOwned>(&self, line: &str) -> Outcome<Vec<T>> {
+        self.measure_with(line, &[])
+    }
+
+    /// Runs this program with the words of `line`, and with `flags`, which may contain spaces.
+    fn measure_with<T: DeserializeOwned>(&self, line: &str, flags: &[String]) -> Outcome<T> {
+        eprintln!("quorate-bench {line} {}", flags.join(" "));
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(arguments).arg("--json").arg("--dir");
+        command.args(line.split_whitespace()).args(flags);
+        command.arg("--json").arg("--dir");
         command.env(FLUSH_METHOD, flush_method(&self.arguments.dir)?);
         let output = command
             .arg(&self.arguments.dir)
             .stderr(Stdio::inherit())
             .output()?;
         if !output.status.success() {
-            return Err(format!("{} failed: {}", arguments.join(" "), output.status).into());
+            return Err(format!("{line} failed: {}", output.status).into());
         }
         Ok(serde_json::from_slice(&output.stdout)?)
     }
-}
-
-/// Returns the elements of a JSON array, or an empty slice for any other value.
-fn list(rows: &Value) -> &[Value] {
-    rows.as_array().map_or(&[], Vec::as_slice)
-}
-
-/// Returns the string at `row[key]`, or an empty string if there is none.
-fn words<'a>(row: &'a Value, key: &str) -> &'a str {
-    row[key].as_str().unwrap_or_default()
 }

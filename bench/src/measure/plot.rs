@@ -8,7 +8,6 @@ use plotters::coord::Shift;
 use plotters::coord::ranged1d::{DefaultFormatting, KeyPointHint, ValueFormatter};
 use plotters::element::DashedPathElement;
 use plotters::prelude::*;
-use serde_json::Value;
 use std::ops::Range;
 use std::path::Path;
 
@@ -60,17 +59,6 @@ pub(crate) struct Labels<'a> {
 
 /// A named series of (x, y) points.
 pub(crate) type Series = (String, Vec<(f64, f64)>);
-
-/// Returns the distinct values of column `key`, in order of first appearance.
-pub(crate) fn distinct<'a>(rows: impl Iterator<Item = &'a Value>, key: &str) -> Vec<Value> {
-    let mut values = Vec::new();
-    for row in rows {
-        if !values.contains(&row[key]) {
-            values.push(row[key].clone());
-        }
-    }
-    values
-}
 
 /// Draws side-by-side bar charts, each with one bar per entry of `names`. All bars start at zero.
 /// A panel whose caption ends in "/s" shows a rate, and any other shows a time.

@@ -3,17 +3,17 @@
 use super::Outcome;
 use super::rounds::Rounds;
 use super::statistics::{self, median_and_range};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 use std::path::Path;
 
-/// Writes the given `columns` of `rows` to a CSV file.
-pub(crate) fn write(path: &Path, columns: &[&str], rows: &[Value]) -> Outcome<()> {
+/// Writes the comma-separated `columns` of `rows` to a CSV file.
+pub(crate) fn write(path: &Path, columns: &str, rows: &[Value]) -> Outcome<()> {
     let mut file = csv::Writer::from_path(path)?;
-    file.write_record(columns)?;
+    file.write_record(columns.split(','))?;
     for row in rows {
-        file.write_record(columns.iter().map(|column| cell(&row[*column])))?;
+        file.write_record(columns.split(',').map(|column| cell(&row[column])))?;
     }
     Ok(file.flush()?)
 }
@@ -36,10 +36,42 @@ pub(crate) fn read_rows<T: DeserializeOwned>(path: &Path) -> Outcome<Vec<T>> {
     Ok(rows.map_err(|error| format!("{}: {error}. Measure it again", path.display()))?)
 }
 
-/// Formats `row[key]` with `digits` decimals, or as "-" if it is not a number.
-pub(crate) fn number(row: &Value, key: &str, digits: usize) -> String {
-    let value = row[key].as_f64();
+/// Reads a figure that may be NaN, which JSON writes as null.
+pub(crate) fn nan_if_null<'de, D: Deserializer<'de>>(input: D) -> Result<f64, D::Error> {
+    Ok(Option::deserialize(input)?.unwrap_or(f64::NAN))
+}
+
+/// Formats `value` with `digits` decimals, or as "-" if it is unknown.
+pub(crate) fn fixed(value: impl Into<Option<f64>>, digits: usize) -> String {
+    let value = value.into().filter(|value| value.is_finite());
     value.map_or("-".into(), |value| format!("{value:.digits$}"))
+}
+
+/// Returns the distinct `values`, in order of first appearance.
+pub(crate) fn distinct<T: PartialEq>(values: impl Iterator<Item = T>) -> Vec<T> {
+    let mut seen = Vec::new();
+    for value in values {
+        if !seen.contains(&value) {
+            seen.push(value);
+        }
+    }
+    seen
+}
+
+/// Formats a Markdown table, which is empty without `rows`. `columns` returns the heading and the
+/// text of each cell in a row.
+pub(crate) fn of<R, const N: usize>(
+    rows: impl IntoIterator<Item = R>,
+    columns: impl Fn(R) -> [(&'static str, String); N],
+) -> String {
+    let mut text = String::new();
+    for cells in rows.into_iter().map(columns) {
+        if text.is_empty() {
+            text = header(&cells.each_ref().map(|(heading, _)| heading));
+        }
+        text += &line(&cells.map(|(_, cell)| cell));
+    }
+    text
 }
 
 fn cell(value: &Value) -> String {
@@ -49,21 +81,6 @@ fn cell(value: &Value) -> String {
         Value::Array(range) => range.iter().map(cell).collect::<Vec<_>>().join(" to "),
         number => number.to_string(),
     }
-}
-
-/// Reads a CSV file into JSON objects. Empty cells become null, and a missing file yields no rows.
-pub(crate) fn read(path: &Path) -> Outcome<Vec<Value>> {
-    if !path.exists() {
-        return Ok(Vec::new());
-    }
-    let mut rows = Vec::new();
-    for row in csv::Reader::from_path(path)?.deserialize() {
-        let mut row: Map<String, Value> = row?;
-        let empty = row.values_mut().filter(|value| **value == "");
-        empty.for_each(|value| *value = Value::Null);
-        rows.push(Value::Object(row));
-    }
-    Ok(rows)
 }
 
 /// Renders two tables: the ratios of the first system to each other system, and the absolute
@@ -90,13 +107,6 @@ pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
          taken within a round.\nEach cell has the median of the rounds, the lowest and the \
          highest.\n\n{figures}"
     )
-}
-
-/// Formats a row's p50 and p99 latencies relative to the default settings.
-pub(crate) fn ratios(row: Option<&Value>) -> String {
-    let row = row.unwrap_or(&Value::Null);
-    let (p50, p99) = (number(row, "p50_ratio", 2), number(row, "p99_ratio", 2));
-    format!("{p50}, {p99}")
 }
 
 /// Formats a Markdown table whose first row has the headings.
@@ -134,8 +144,13 @@ mod tests {
             json!({"name": "kafka (flushed), librdkafka", "load": 1.0, "p50_us": 2955.4}),
             json!({"name": "echo", "load": 16, "p50_us": null}),
         ];
-        write(&path, &["name", "load", "p50_us"], &rows).unwrap();
-        assert_eq!(read(&path).unwrap(), rows);
+        write(&path, "name,load,p50_us", &rows).unwrap();
+        let read = |path: &Path| read_rows::<(String, f64, Option<f64>)>(path);
+        let expected = [
+            ("kafka (flushed), librdkafka".to_owned(), 1.0, Some(2955.4)),
+            ("echo".to_owned(), 16.0, None),
+        ];
+        assert_eq!(read(&path).unwrap(), expected);
         assert!(read(&dir.path().join("missing.csv")).unwrap().is_empty());
     }
 

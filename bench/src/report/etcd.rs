@@ -29,11 +29,11 @@ const METHOD: &str = "\
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (rounds, ms) = (report.either("5", "1"), report.either("600", "200"));
-    let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
+
     let keys = report.either("100000,1000000", "10000");
-    let figures = report.measure_and_keep(&[
-        "etcd", "--rounds", rounds, "--millis", ms, "--keys", keys, &peers,
-    ])?;
+    let figures = report.measure_rounds(&format!(
+        "etcd --rounds {rounds} --millis {ms} --keys {keys}"
+    ))?;
     let others = versions(&report.arguments.peers_dir)
         .into_iter()
         .filter(|one| one.starts_with("etcd"))
@@ -47,7 +47,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
          Run `bench/peers/get` and `cargo build --release -p quorate-etcd` first.\n\n{}\n\
          The systems take turns, in [{rounds} rounds](etcd-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
-        table::compared(&serde_json::from_value(figures)?, &SYSTEMS),
+        table::compared(&figures, &SYSTEMS),
         command(&format!(
             "--features peers -- report etcd --date {}",
             origin.date

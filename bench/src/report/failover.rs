@@ -1,9 +1,9 @@
 //! The failover report: how long clients wait for the next leader.
 
+use super::Report;
 use super::origin::{Origin, command};
-use super::{Report, list, words};
+use crate::commands::local_quorum::failover::{Fault, Figures};
 use crate::measure::{Outcome, table};
-use serde_json::Value;
 
 const INTRODUCTION: &str = "\
 # Failover
@@ -48,15 +48,14 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         if client.starts_with("librdkafka") && !cfg!(feature = "peers") {
             continue;
         }
-        let mut command = vec!["failover", "--rounds", report.either(rounds, "1")];
-        command.extend(arguments.split(' '));
-        for row in list(&report.measure(&command)?) {
+        let rounds = report.either(rounds, "1");
+        for row in report.measure::<Figures>(&format!("failover --rounds {rounds} {arguments}"))? {
             text += &table::line(&[
                 client,
-                fault(words(row, "fault")),
-                &row["rounds"].to_string(),
-                &time(&row["p50_ms"]),
-                &time(&row["max_ms"]),
+                describe(row.fault),
+                &row.rounds.to_string(),
+                &time(row.p50_ms),
+                &time(row.max_ms),
             ]);
         }
     }
@@ -68,21 +67,20 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
 }
 
 /// Returns the human-readable description of a `--fault` value.
-fn fault(name: &str) -> &str {
-    match name {
-        "kill" => "SIGKILL: the process of the leader dies",
-        "term" => "SIGTERM: the leader hands over and stops",
-        "transfer" => "`quorate quorum transfer`, from the last commit of the old leader",
-        "stop" => "SIGSTOP: the leader stops responding",
-        "partition" => "the leader loses its connections to the other voters",
-        other => other,
+fn describe(fault: Fault) -> &'static str {
+    match fault {
+        Fault::Kill => "SIGKILL: the process of the leader dies",
+        Fault::Term => "SIGTERM: the leader hands over and stops",
+        Fault::Transfer => "`quorate quorum transfer`, from the last commit of the old leader",
+        Fault::Stop => "SIGSTOP: the leader stops responding",
+        Fault::Partition => "the leader loses its connections to the other voters",
     }
 }
 
-fn time(ms: &Value) -> String {
-    match ms.as_f64() {
-        Some(ms) if ms >= 1e3 => format!("{:.2} s", ms / 1e3),
-        Some(ms) => format!("{ms:.0} ms"),
-        None => "-".to_owned(),
+fn time(ms: f64) -> String {
+    if ms >= 1e3 {
+        format!("{:.2} s", ms / 1e3)
+    } else {
+        format!("{ms:.0} ms")
     }
 }

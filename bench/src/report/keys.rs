@@ -1,14 +1,15 @@
 //! The report on conditional puts and reads by key.
 
+use super::Report;
 use super::origin::{Origin, command, versions};
-use super::{Report, list, number, words};
 use crate::commands::comparisons::keys::{
-    CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, TXN, UPDATE,
+    CONDITIONAL_PUT, CONTROL, GET, PUT_OFF, PUT_ON, RANGE, Row, TXN, UPDATE,
 };
-use crate::measure::statistics::median_and_range;
-use crate::measure::{Outcome, table};
+use crate::commands::storage::key_index;
+use crate::measure::Outcome;
+use crate::measure::statistics::{median_and_range, ratios};
+use crate::measure::table::{self, fixed};
 use crate::systems::quorate::flush_method;
-use serde_json::Value;
 
 const INTRODUCTION: &str = "\
 # Keys and conditions
@@ -56,35 +57,19 @@ const RATIOS: [(&str, &str); 6] = [
     (CONTROL, PUT_OFF),
 ];
 
-const FIGURES: [&str; 2] = ["p50_us", "calls_per_s"];
-
-/// The columns of the key index table, as (heading, JSON field, decimals).
-const INDEX_COLUMNS: [(&str, &str, usize); 8] = [
-    ("keys", "keys", 0),
-    ("index: bytes per key", "index_bytes_per_key", 1),
-    ("resident after the load: MiB", "loaded_mib", 0),
-    ("resident after a start: MiB", "started_mib", 0),
-    ("start: s", "start_s", 2),
-    ("get: p50 us", "get_p50_us", 0),
-    ("get: KiB from the disk", "disk_kib_per_get", 0),
-    ("list: s", "list_s", 2),
-];
-
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
-    let program = arguments
-        .quorate
-        .iter()
-        .flat_map(|path| ["--quorate", path]);
-    let program: Vec<&str> = program.collect();
-    let measure = |words: &[&str]| report.measure(&[words, &program].concat());
+    let program = arguments.quorate.iter();
+    let program = Vec::from_iter(program.map(|path| format!("--quorate={path}")));
     let (rounds, seconds) = (report.either("7", "1"), report.either("0.6", "0.3"));
-    let peers = format!("--peers-dir={}", arguments.peers_dir.display());
-    let calls = measure(&["keys", "--rounds", rounds, "--seconds", seconds, &peers])?;
+    let line = format!("keys --rounds {rounds} --seconds {seconds}");
+    let flags = [&program[..], &[report.peers_flag()]].concat();
+    let calls: Vec<Row> = report.measure_with(&line, &flags)?;
     let keys = report.either("100000,1000000,10000000", "10000,100000");
     let starts = report.either("3", "1");
-    let index = measure(&["key-index", "--keys", keys, "--rounds", starts])?;
+    let line = format!("key-index --keys {keys} --rounds {starts}");
+    let index: Vec<key_index::Row> = report.measure_with(&line, &program)?;
     let origin = Origin {
         others: versions(&arguments.peers_dir).join(", "),
         flush_method: flush_method(&arguments.dir)?.to_owned(),
@@ -99,50 +84,49 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
          ## Calls\n\n{}\nEach figure has {rounds} rounds of {seconds} s, each after a warm-up.\n\
          {CALLS_METHOD}\n## Many keys\n\n{}\n\
          The times of start and list are medians of {starts} rounds.\n{INDEX_METHOD}",
-        ratio_table(list(&calls)),
-        call_table(list(&calls)),
-        index_table(list(&index)),
+        ratio_table(&calls),
+        call_table(&calls),
+        index_table(&index),
     ))
 }
 
-/// Returns the per-round values of the metric `figure` for the operation `name`.
-fn rounds(rows: &[Value], name: &str, figure: &str) -> Vec<f64> {
-    let own = rows.iter().filter(|row| row["name"] == name);
-    own.flat_map(|row| list(&row[figure]))
-        .filter_map(Value::as_f64)
-        .collect()
+fn ratio_table(rows: &[Row]) -> String {
+    let find = |name| rows.iter().find(|row| row.name == name);
+    let pairs = RATIOS.map(|(ours, other)| find(ours).zip(find(other)));
+    table::of(pairs.into_iter().flatten(), |(ours, other)| {
+        let p50 = ratios(&ours.p50_us, &other.p50_us);
+        let rate = ratios(&ours.calls_per_s, &other.calls_per_s);
+        [
+            ("call", ours.name.clone()),
+            ("relative to", other.name.clone()),
+            ("one client: p50", median_and_range(p50, 2)),
+            ("256 in flight: rate", median_and_range(rate, 2)),
+        ]
+    })
 }
 
-fn ratio_table(rows: &[Value]) -> String {
-    let mut text = table::header(&[
-        "call",
-        "relative to",
-        "one client: p50",
-        "256 in flight: rate",
-    ]);
-    for (ours, other) in RATIOS {
-        let [p50, rate] = FIGURES.map(|figure| {
-            let pairs = std::iter::zip(rounds(rows, ours, figure), rounds(rows, other, figure));
-            median_and_range(pairs.map(|(ours, other)| ours / other).collect(), 2)
-        });
-        text += &table::line(&[ours, other, &p50, &rate]);
-    }
-    text
+fn call_table(rows: &[Row]) -> String {
+    let cell = |rounds: &[f64]| median_and_range(rounds.to_vec(), 0);
+    table::of(rows, |row| {
+        [
+            ("call", row.name.clone()),
+            ("one client: p50 us", cell(&row.p50_us)),
+            ("256 in flight: calls/s", cell(&row.calls_per_s)),
+        ]
+    })
 }
 
-fn call_table(rows: &[Value]) -> String {
-    let mut text = table::header(&["call", "one client: p50 us", "256 in flight: calls/s"]);
-    for name in rows.iter().map(|row| words(row, "name")) {
-        let [p50, rate] = FIGURES.map(|figure| median_and_range(rounds(rows, name, figure), 0));
-        text += &table::line(&[name, &p50, &rate]);
-    }
-    text
-}
-
-fn index_table(rows: &[Value]) -> String {
-    let mut text = table::header(&INDEX_COLUMNS.map(|(heading, ..)| heading));
-    for row in rows {
-        text += &table::line(&INDEX_COLUMNS.map(|(_, field, digits)| number(row, field, digits)));
-    }
-    text
+fn index_table(rows: &[key_index::Row]) -> String {
+    table::of(rows, |row| {
+        [
+            ("keys", row.keys.to_string()),
+            ("index: bytes per key", fixed(row.index_bytes_per_key, 1)),
+            ("resident after the load: MiB", fixed(row.loaded_mib, 0)),
+            ("resident after a start: MiB", fixed(row.started_mib, 0)),
+            ("start: s", fixed(row.start_s, 2)),
+            ("get: p50 us", fixed(row.get_p50_us, 0)),
+            ("get: KiB from the disk", fixed(row.disk_kib_per_get, 0)),
+            ("list: s", fixed(row.list_s, 2)),
+        ]
+    })
 }

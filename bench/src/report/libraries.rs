@@ -31,9 +31,8 @@ const METHOD: &str = "\
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (rounds, ms) = (report.either("7", "1"), report.either("700", "200"));
-    let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
-    let figures =
-        report.measure_and_keep(&["libraries", "--rounds", rounds, "--millis", ms, &peers])?;
+
+    let figures = report.measure_rounds(&format!("libraries --rounds {rounds} --millis {ms}"))?;
     let origin = Origin {
         others: "openraft 0.10.0-alpha.37, dragonboat v4.0.0-20221229082114".to_owned(),
         ..Origin::now(report, "libraries")?
@@ -42,7 +41,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         "{INTRODUCTION}{}\n## Method\n\n{origin}\n\nRun `bench/peers/get` first.\n\n{}\n\
          The systems take turns, in [{rounds} rounds](libraries-rounds.json) with \
          blocks of {ms} ms.\n\n{METHOD}",
-        table::compared(&serde_json::from_value(figures)?, &SYSTEMS),
+        table::compared(&figures, &SYSTEMS),
         command(&format!("-- report libraries --date {}", origin.date)),
     ))
 }

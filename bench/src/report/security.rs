@@ -1,8 +1,10 @@
 //! The report that compares a TLS listener with a plaintext one.
 
+use super::Report;
 use super::origin::Origin;
-use super::{Report, list, number, words};
-use crate::measure::{Outcome, table};
+use crate::commands::local_quorum::secured::Row;
+use crate::measure::Outcome;
+use crate::measure::table::{self, fixed};
 
 const INTRODUCTION: &str = "\
 # Encryption
@@ -17,25 +19,18 @@ voters and the client share the CPUs, so the rates include the work of both ends
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let rounds = report.either("15", "1");
-    let rows = report.measure(&["secured", "--rounds", rounds, "--seconds", "0.4"])?;
+    let rows = report.measure::<Row>(&format!("secured --rounds {rounds} --seconds 0.4"))?;
     let origin = Origin::now(report, "security")?;
     let mut text = INTRODUCTION.to_owned();
     text += &format!("{origin}\n\n{}\n{METHOD}", origin.command("security"));
-    text += &table::header(&[
-        "figure",
-        "plain",
-        "encrypted",
-        "ratio",
-        "control: plain to plain",
-    ]);
-    for row in list(&rows) {
-        text += &table::line(&[
-            words(row, "what"),
-            &number(row, "plain", 0),
-            &number(row, "encrypted", 0),
-            &number(row, "ratio", 2),
-            &number(row, "control", 2),
-        ]);
-    }
+    text += &table::of(&rows, |row| {
+        [
+            ("figure", row.what.clone()),
+            ("plain", fixed(row.plain, 0)),
+            ("encrypted", fixed(row.encrypted, 0)),
+            ("ratio", fixed(row.ratio, 2)),
+            ("control: plain to plain", fixed(row.control, 2)),
+        ]
+    });
     Ok(text)
 }

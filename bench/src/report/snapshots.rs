@@ -1,9 +1,11 @@
 //! The report on snapshot speed, the effect of snapshots on commits, and restart time after a kill.
 
+use super::Report;
 use super::origin::Origin;
-use super::{Report, list, number};
-use crate::measure::{Outcome, table};
-use serde_json::Value;
+use crate::commands::local_quorum::disturbed::{Disturbance, Figures};
+use crate::commands::storage::{snapshot, start};
+use crate::measure::Outcome;
+use crate::measure::table::{self, fixed};
 
 const INTRODUCTION: &str = "\
 # Snapshots and starts
@@ -42,79 +44,50 @@ Before each start the file system's caches are dropped. This log has no key inde
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let keys = report.either("10000,1000000,10000000", "1000,10000");
-    let making = report.measure(&["snapshot", "--keys", keys])?;
+    let making = report.measure::<snapshot::Row>(&format!("snapshot --keys {keys}"))?;
     let rounds = report.either("3", "1");
-    let beside = [
-        "disturbed",
-        "--by",
-        "nothing,snapshot,load",
-        "--rounds",
-        rounds,
-    ];
-    let beside = report.measure(&beside)?;
-    let starts = report.measure(&["start", "--mb", report.either("1000,10000", "50")])?;
+    let line = format!("disturbed --by nothing,snapshot,load --rounds {rounds}");
+    let beside = report.measure::<Figures>(&line)?;
+    let sizes = report.either("1000,10000", "50");
+    let starts = report.measure::<start::Row>(&format!("start --mb {sizes}"))?;
     let origin = Origin::now(report, "snapshots")?;
     let mut text = INTRODUCTION.to_owned();
     text += &format!("{origin}\n\n{}\n{MAKING}", origin.command("snapshots"));
-    text += &rows(
-        list(&making),
-        &[
-            ("keys", "keys", 0),
-            ("snapshot_bytes", "bytes", 0),
-            ("seconds", "seconds", 2),
-            ("mb_per_s", "MB/s", 0),
-            ("disk_mb_per_s", "plain writes MB/s", 0),
-            ("ratio_to_disk", "ratio", 2),
-            ("memory_bytes", "memory bytes", 0),
-        ],
-    );
+    text += &table::of(making, |row| {
+        [
+            ("keys", row.keys.to_string()),
+            ("bytes", row.snapshot_bytes.to_string()),
+            ("seconds", fixed(row.seconds, 2)),
+            ("MB/s", fixed(row.mb_per_s, 0)),
+            ("plain writes MB/s", fixed(row.disk_mb_per_s, 0)),
+            ("ratio", fixed(row.ratio_to_disk, 2)),
+            ("memory bytes", row.memory_bytes.to_string()),
+        ]
+    });
     text += REASONS;
     text += BESIDE;
-    text += &table::header(&[
-        "beside",
-        "p50 us",
-        "p99 us",
-        "quiet p50 us",
-        "quiet p99 us",
-        "p99 ratio",
-    ]);
-    for row in list(&beside) {
-        let name = match row["by"].as_str() {
-            Some("nothing") => "control: no other work",
-            Some("snapshot") => "all voters make a snapshot",
-            _ => "a new voter loads one",
-        };
-        let figure = |key: &str| number(row, key, 0);
-        text += &table::line(&[
-            name,
-            &figure("p50_us"),
-            &figure("p99_us"),
-            &figure("quiet_p50_us"),
-            &figure("quiet_p99_us"),
-            &number(row, "p99_ratio", 2),
-        ]);
-    }
+    let describe = |disturbance| match disturbance {
+        Disturbance::Nothing => "control: no other work",
+        Disturbance::Snapshot => "all voters make a snapshot",
+        _ => "a new voter loads one",
+    };
+    text += &table::of(beside, |row| {
+        [
+            ("beside", describe(row.by).to_owned()),
+            ("p50 us", fixed(row.p50_us, 0)),
+            ("p99 us", fixed(row.p99_us, 0)),
+            ("quiet p50 us", fixed(row.quiet_p50_us, 0)),
+            ("quiet p99 us", fixed(row.quiet_p99_us, 0)),
+            ("p99 ratio", fixed(row.p99_ratio, 2)),
+        ]
+    });
     text += &format!("\n{STARTS}");
-    text += &rows(
-        list(&starts),
-        &[
-            ("log_mb", "log MB", 0),
-            ("seconds", "seconds", 2),
-            ("longest_s", "longest", 2),
-        ],
-    );
+    text += &table::of(starts, |row| {
+        [
+            ("log MB", row.log_mb.to_string()),
+            ("seconds", fixed(row.seconds, 2)),
+            ("longest", fixed(row.longest_s, 2)),
+        ]
+    });
     Ok(text)
-}
-
-/// Renders `rows` as a Markdown table. Each column is (JSON field, heading, decimals).
-fn rows(rows: &[Value], columns: &[(&str, &str, usize)]) -> String {
-    let titles: Vec<&str> = columns.iter().map(|(_, title, _)| *title).collect();
-    let mut text = table::header(&titles);
-    for row in rows {
-        let cells = columns
-            .iter()
-            .map(|(key, _, digits)| number(row, key, *digits));
-        text += &table::line(&cells.collect::<Vec<_>>());
-    }
-    text
 }

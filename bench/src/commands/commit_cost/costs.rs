@@ -14,7 +14,7 @@ use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use driver::Load;
 use quorate_testbed::own_quorate;
 use rustix::process::{Pid, Signal, kill_process};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::fs::PermissionsExt;
@@ -68,22 +68,22 @@ pub(crate) struct Arguments {
 }
 
 /// The average cost of one commit on the leader or a follower.
-#[derive(Serialize)]
-struct Row {
-    role: &'static str,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) role: String,
     /// The number of `io_uring_enter` calls per commit.
-    calls: f64,
+    pub(crate) calls: f64,
     /// The number of system calls per commit across all threads, or `None` if strace is
     /// unavailable.
-    all_calls: Option<f64>,
-    switches: f64,
-    cpu_us: f64,
+    pub(crate) all_calls: Option<f64>,
+    pub(crate) switches: f64,
+    pub(crate) cpu_us: f64,
     /// The number of user-space instructions per commit.
-    instructions: Option<f64>,
-    allocations: Option<f64>,
+    pub(crate) instructions: Option<f64>,
+    pub(crate) allocations: Option<f64>,
     /// The allocations that one more commit adds. `allocations` also includes those of timers,
     /// whose number per commit rises on a slow machine.
-    marginal_allocations: Option<f64>,
+    pub(crate) marginal_allocations: Option<f64>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -155,7 +155,7 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Outcome<Vec<Row>> {
         let (before, after) = (before?, counters(&quorum, id)?);
         let [calls, switches, cpu_us] = [0, 1, 2].map(|at| (after[at] - before[at]) / commits);
         Ok(Row {
-            role,
+            role: role.to_owned(),
             calls,
             switches,
             cpu_us,
@@ -253,7 +253,7 @@ fn profile(setup: &Setup<'_>, arguments: &Arguments, dir: &Path, rows: &mut [Row
         row.allocations = Some(allocations(&busy) / commits);
         row.marginal_allocations = (commits > fewer_commits)
             .then(|| (allocations(&busy) - allocations(&slow)) / (commits - fewer_commits));
-        fs::write(dir.join(row.role), busy)?;
+        fs::write(dir.join(&row.role), busy)?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use crate::measure::sweep::parse_seconds;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{QuorumArguments, Setup, start_with_defaults};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 const LAYOUTS: [(&str, &[&str]); 3] = [
@@ -33,18 +33,18 @@ pub(crate) struct Arguments {
 }
 
 /// The CPU time of a voter's threads per commit, in user space and in the kernel.
-#[derive(Default, Serialize)]
-struct Row {
-    layout: &'static str,
-    in_flight: usize,
-    role: &'static str,
-    commits_per_s: f64,
-    raft_us: Option<f64>,
-    log_us: Option<f64>,
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) layout: String,
+    pub(crate) in_flight: usize,
+    pub(crate) role: String,
+    pub(crate) commits_per_s: f64,
+    pub(crate) raft_us: Option<f64>,
+    pub(crate) log_us: Option<f64>,
     /// The time of the busiest client loop.
-    client_us: Option<f64>,
+    pub(crate) client_us: Option<f64>,
     /// The time of all other threads together, including the kernel's workers of io_uring.
-    others_us: f64,
+    pub(crate) others_us: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -70,9 +70,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             for ((role, process), before) in roles.into_iter().zip(before) {
                 let commits_per_s = (commits / arguments.seconds).round();
                 let mut row = Row {
-                    layout,
+                    layout: layout.to_owned(),
                     in_flight,
-                    role,
+                    role: role.to_owned(),
                     commits_per_s,
                     ..Row::default()
                 };

@@ -7,7 +7,7 @@
 use crate::clients::load;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The common suffix of the stage histograms' metric names, before `_bucket`, `_sum` or `_count`.
@@ -29,16 +29,16 @@ pub(crate) struct Arguments {
 }
 
 /// The latency of one commit stage under one load.
-#[derive(Debug, Serialize)]
-struct Row {
-    clients: usize,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) clients: usize,
     /// The role that was measured: "leader", or "followers" for all followers combined.
-    role: &'static str,
-    stage: String,
-    mean_us: f64,
+    pub(crate) role: String,
+    pub(crate) stage: String,
+    pub(crate) mean_us: f64,
     /// The upper bound of the histogram bucket that contains the p99, or `None` for the `+Inf`
     /// bucket.
-    p99_us: Option<f64>,
+    pub(crate) p99_us: Option<f64>,
 }
 
 /// A parsed Prometheus histogram, with cumulative counts for bucket bounds in seconds.
@@ -146,7 +146,7 @@ fn rows_of(clients: usize, before: &[Stages; 2], after: &[Stages; 2]) -> Vec<Row
             let p99 = steps.find(|(bound, up_to)| up_to - earlier(*bound) >= 0.99 * count);
             rows.push(Row {
                 clients,
-                role,
+                role: role.to_string(),
                 stage: stage.clone(),
                 mean_us: ((after.sum - before.sum) / count * 1e7).round() / 10.0,
                 p99_us: p99
@@ -182,7 +182,7 @@ mod tests {
         };
         let rows = rows_of(1, &read(BEFORE), &read(AFTER));
         assert_eq!(rows.len(), 1, "{rows:?}");
-        assert_eq!((rows[0].role, &rows[0].stage[..]), ("leader", "write"));
+        assert_eq!((&rows[0].role[..], &rows[0].stage[..]), ("leader", "write"));
         assert_eq!(rows[0].mean_us, 1_000.0);
         assert_eq!(rows[0].p99_us, Some(2_000.0));
     }

@@ -8,7 +8,7 @@
 use crate::measure::{Latencies, Outcome, output};
 use crate::systems::bare_ring::{BareRing, DATA, FLUSH, MARK, zeroed};
 use quorate_ring::{AlignedBuf, Ring, RingConfig};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Barrier};
@@ -38,7 +38,7 @@ pub(crate) struct Arguments {
 }
 
 /// An I/O pattern that makes a commit smaller than one block durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum Way {
     /// Separate writes for the data and its checksum mark, followed by fdatasync, as in the real
@@ -82,13 +82,14 @@ impl fmt::Display for Way {
 }
 
 /// The latency of one I/O pattern with a given number of concurrent logs.
-#[derive(Debug, Serialize)]
-struct Row {
-    logs: usize,
-    way: Way,
-    what: String,
-    p50_us: f64,
-    p99_us: f64,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) logs: usize,
+    /// The published CSV file has only the description, `what`.
+    way: Option<Way>,
+    pub(crate) what: String,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -101,7 +102,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         for (way, latencies) in WAYS.into_iter().zip(all) {
             let row = Row {
                 logs,
-                way,
+                way: Some(way),
                 what: way.to_string(),
                 p50_us: latencies.quantile_us(0.5),
                 p99_us: latencies.quantile_us(0.99),

@@ -12,10 +12,11 @@ mod systems;
 
 use crate::measure::meter::{Meter, Usage, wait_until_idle};
 use crate::measure::sweep::{Order, Subject, turns};
+use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use clap::ValueEnum;
 use rustix::fs::syncfs;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -101,26 +102,30 @@ enum Loop {
 
 /// The results of one system for one load and record size. A percentile is `None` if there are too
 /// few samples to estimate it.
-#[derive(Clone, Debug, Serialize)]
-struct Row {
-    name: String,
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) name: String,
     #[serde(rename = "loop")]
-    kind: &'static str,
+    pub(crate) kind: String,
     /// The number of commits in flight (closed loop) or started per second (open loop).
-    load: f64,
-    record_size: usize,
-    p50_us: Option<f64>,
-    p75_us: Option<f64>,
-    p90_us: Option<f64>,
-    p99_us: Option<f64>,
-    p999_us: Option<f64>,
-    p9999_us: Option<f64>,
-    max_us: Option<f64>,
-    commits_per_s: f64,
-    servers_cpu_s_per_million: f64,
-    client_cpu_s_per_million: f64,
-    disk_bytes_per_commit: f64,
-    disk_flushes_per_commit: f64,
+    pub(crate) load: f64,
+    pub(crate) record_size: usize,
+    pub(crate) p50_us: Option<f64>,
+    pub(crate) p75_us: Option<f64>,
+    pub(crate) p90_us: Option<f64>,
+    pub(crate) p99_us: Option<f64>,
+    pub(crate) p999_us: Option<f64>,
+    pub(crate) p9999_us: Option<f64>,
+    pub(crate) max_us: Option<f64>,
+    pub(crate) commits_per_s: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) servers_cpu_s_per_million: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) client_cpu_s_per_million: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) disk_bytes_per_commit: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) disk_flushes_per_commit: f64,
 }
 
 /// The accumulated measurements of one system for one load and record size.
@@ -241,7 +246,7 @@ impl Cell {
         let quantile = |fraction| self.latencies.known_quantile_us(fraction);
         Row {
             name: name.to_owned(),
-            kind: load.name(),
+            kind: load.name().to_owned(),
             load: load.value(),
             record_size,
             p50_us: quantile(0.5),
@@ -279,7 +284,7 @@ impl Loop {
 impl Row {
     fn text(&self) -> String {
         let us = |latency: Option<f64>| latency.map_or_else(|| "-".into(), |us| format!("{us:.0}"));
-        let load = match self.kind {
+        let load = match self.kind.as_str() {
             "open" => format!("{} commits/s", self.load),
             _ => format!("{} in flight", self.load),
         };

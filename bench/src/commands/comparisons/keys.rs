@@ -11,7 +11,7 @@ use crate::measure::{Outcome, Plan, names, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use crate::systems::site::Site;
 use crate::systems::{Cluster, etcd, nats};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -46,13 +46,13 @@ pub(crate) struct Arguments {
 }
 
 /// The per-round results of one operation on one system.
-#[derive(Serialize)]
-struct Row {
-    name: &'static str,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) name: String,
     /// The median latency with one client, for each round.
-    p50_us: Vec<f64>,
+    pub(crate) p50_us: Vec<f64>,
     /// The throughput with [`IN_FLIGHT`] clients, for each round.
-    calls_per_s: Vec<f64>,
+    pub(crate) calls_per_s: Vec<f64>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -87,7 +87,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let rate = median(calls_per_s.clone()).unwrap_or_default();
         output::print_line(arguments.json, text(subject.system, p50, rate));
         rows.push(Row {
-            name: subject.system,
+            name: subject.name(),
             p50_us,
             calls_per_s,
         });

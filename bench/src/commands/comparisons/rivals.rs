@@ -5,10 +5,10 @@
 //! that speak Kafka's protocol.
 
 mod delivery;
-mod fsync;
+pub(crate) mod fsync;
 mod loads;
 mod systems;
-mod tools;
+pub(crate) mod tools;
 
 use crate::measure::latency::HistogramLog;
 use crate::measure::sweep::summary::{Load, Summary};

@@ -12,7 +12,7 @@ use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use crate::systems::site::Site;
 use crate::systems::{self, Cluster, etcd};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -55,9 +55,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Clone, Copy, Debug, clap::ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-enum System {
+pub(crate) enum System {
     /// The disk and network work of a commit, without a protocol
     Floor,
     /// With a retention of 128 MiB
@@ -71,7 +71,7 @@ enum System {
     KafkaUnflushed,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Load {
     /// One record of 256 bytes at a time
@@ -112,17 +112,17 @@ impl Load {
 }
 
 /// The results of one system under one load. Disk statistics refer to the busiest volume.
-#[derive(Serialize)]
-struct Row {
-    system: System,
-    load: Load,
-    p50_us: f64,
-    p99_us: f64,
-    commits_per_s: f64,
-    mb_per_s: f64,
-    requests_per_commit: Option<f64>,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) system: System,
+    pub(crate) load: Load,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) commits_per_s: f64,
+    pub(crate) mb_per_s: f64,
+    pub(crate) requests_per_commit: Option<f64>,
     /// The I/O amplification: disk bytes read and written per byte of record values.
-    traffic: Option<f64>,
+    pub(crate) traffic: Option<f64>,
 }
 
 /// Measures all systems and prints the figures.

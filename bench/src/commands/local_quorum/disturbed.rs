@@ -10,12 +10,13 @@ use crate::clients::leader::Leader;
 use crate::clients::load::{self, Commit};
 use crate::clients::reader::{self, Reader};
 use crate::measure::statistics::median;
+use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -73,9 +74,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-enum Disturbance {
+pub(crate) enum Disturbance {
     /// A segment is full, and the next one begins
     Roll,
     /// A consumer reads the old part of the log
@@ -93,21 +94,22 @@ enum Disturbance {
 }
 
 /// The commit latencies measured with and without one disturbance.
-#[derive(Debug, Serialize)]
-struct Figures {
-    by: Disturbance,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Figures {
+    pub(crate) by: Disturbance,
     /// The number of disturbed runs, or of segment rolls, that were measured.
-    times: usize,
-    quiet_p50_us: f64,
-    quiet_p99_us: f64,
-    p50_us: f64,
-    p99_us: f64,
-    max_us: f64,
+    pub(crate) times: usize,
+    pub(crate) quiet_p50_us: f64,
+    pub(crate) quiet_p99_us: f64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) max_us: f64,
     /// The disturbed p99 latency divided by the undisturbed p99, as the median of all rounds.
-    p99_ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p99_ratio: f64,
     /// The median throughput of the background consumer, if there was one.
     #[serde(skip_serializing_if = "Option::is_none")]
-    reader_mb_per_s: Option<f64>,
+    pub(crate) reader_mb_per_s: Option<f64>,
 }
 
 /// The latencies of each round, as `[undisturbed, disturbed]`.

@@ -15,7 +15,7 @@ use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use clap::ValueEnum;
 use rustix::process::Signal;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::{Duration, Instant};
 
 /// Size of a record's value.
@@ -49,9 +49,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "lowercase")]
-enum Fault {
+pub(crate) enum Fault {
     /// SIGKILL: the process ends at once
     Kill,
     /// SIGTERM: the leader hands over
@@ -75,13 +75,13 @@ enum Caller {
 }
 
 /// The failover times measured for one kind of fault.
-#[derive(Debug, Serialize)]
-struct Figures {
-    fault: Fault,
-    rounds: u64,
-    p50_ms: f64,
-    p99_ms: f64,
-    max_ms: f64,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Figures {
+    pub(crate) fault: Fault,
+    pub(crate) rounds: u64,
+    pub(crate) p50_ms: f64,
+    pub(crate) p99_ms: f64,
+    pub(crate) max_ms: f64,
 }
 
 /// Measures each fault and prints the figures.

@@ -13,13 +13,14 @@ use crate::clients::leader::Leader;
 use crate::clients::reader::fill;
 use crate::clients::{TOPIC, load};
 use crate::measure::statistics::median;
+use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_ring::{AlignedBuf, run_only_when_idle};
 use quorate_storage::{Disk, DiskFile, FileDisk, OpenMode};
 use rustix::fs::{Advice, fadvise};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -49,19 +50,22 @@ pub(crate) struct Arguments {
 }
 
 /// The results for one reader, as medians over all rounds.
-#[derive(Serialize)]
-struct Row {
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
     /// The consumer's simulated round-trip time, or `None` for the baseline that bypasses the node.
-    round_trip_ms: Option<u64>,
-    mb_per_s: f64,
-    disk_mb_per_s: f64,
-    direct_mb_per_s: f64,
-    speed_ratio: f64,
-    quiet_p99_us: f64,
-    p99_us: f64,
-    p99_ratio: f64,
-    p50_ratio: f64,
-    p98_ratio: f64,
+    pub(crate) round_trip_ms: Option<u64>,
+    pub(crate) mb_per_s: f64,
+    pub(crate) disk_mb_per_s: f64,
+    pub(crate) direct_mb_per_s: f64,
+    pub(crate) speed_ratio: f64,
+    pub(crate) quiet_p99_us: f64,
+    pub(crate) p99_us: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p99_ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p50_ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p98_ratio: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

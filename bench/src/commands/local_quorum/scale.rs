@@ -5,6 +5,7 @@ use crate::clients::consumer::Consumer;
 use crate::clients::reader::{fill, fill_keys};
 use crate::clients::{TOPIC, load};
 use crate::measure::meter::{cpu_s, number_after};
+use crate::measure::table::nan_if_null;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments};
@@ -12,7 +13,7 @@ use clap::ValueEnum;
 use rustix::buffer::spare_capacity;
 use rustix::event::epoll;
 use rustix::process::{Resource, getrlimit, setrlimit};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{fs, io, thread};
@@ -35,9 +36,9 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
-enum Work {
+pub(crate) enum Work {
     /// Idle connections to the leader
     Connections,
     /// Consumers at the end of the log
@@ -65,16 +66,17 @@ impl Work {
     }
 }
 
-#[derive(Serialize)]
-struct Row {
-    work: Work,
-    size: u32,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) work: Work,
+    pub(crate) size: u32,
     /// The leader's CPU time per commit.
-    cpu_us: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) cpu_us: f64,
     /// The leader's peak resident memory.
-    memory_mb: f64,
-    p50_us: f64,
-    p99_us: f64,
+    pub(crate) memory_mb: f64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

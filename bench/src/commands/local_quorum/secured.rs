@@ -5,6 +5,7 @@ use crate::clients::leader::Leader;
 use crate::clients::{TOPIC, load, reader};
 use crate::measure::statistics::{median, ratios};
 use crate::measure::sweep::{Order, take_turns};
+use crate::measure::table::nan_if_null;
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
@@ -12,7 +13,7 @@ use quorate_client as client;
 use quorate_client::{ClientBuilder, ClientError};
 use quorate_format::batches;
 use quorate_raft::Offset;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::Instant;
 
 /// The number of commits in flight when measuring throughput.
@@ -37,16 +38,17 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Serialize)]
-struct Row {
-    what: &'static str,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) what: String,
     /// The median result on the plaintext listener.
-    plain: f64,
-    encrypted: f64,
+    pub(crate) plain: f64,
+    pub(crate) encrypted: f64,
     /// The median ratio of the TLS result to the plaintext result.
-    ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) ratio: f64,
     /// The median ratio between consecutive plaintext rounds, which shows the noise.
-    control: Option<f64>,
+    pub(crate) control: Option<f64>,
 }
 
 fn latency_us(leader: &Leader, seconds: f64) -> Outcome<f64> {
@@ -114,7 +116,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
             format!("{what}: plain {plain:.0}, encrypted {encrypted:.0}, ratio {ratio:.2}"),
         );
         rows.push(Row {
-            what,
+            what: what.to_owned(),
             plain,
             encrypted,
             ratio,

@@ -10,9 +10,10 @@
 use crate::clients::load;
 use crate::measure::statistics::Spread;
 use crate::measure::sweep::{Order, take_turns};
+use crate::measure::table::nan_if_null;
 use crate::measure::{Latencies, Outcome, Plan, output};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -65,23 +66,27 @@ struct Trial {
 
 /// The results of one setting under one load. Ratios are relative to the defaults, as medians over
 /// all rounds.
-#[derive(Debug, Serialize)]
-struct Row {
-    setting: String,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) setting: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    delay_ms: Option<f64>,
+    pub(crate) delay_ms: Option<f64>,
     /// The number of commits in flight. With a fixed `rate`, this is only an upper limit.
-    clients: usize,
+    pub(crate) clients: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
-    rate: Option<f64>,
-    p50_us: f64,
-    p99_us: f64,
-    commits_per_s: f64,
-    p50_ratio: f64,
+    pub(crate) rate: Option<f64>,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) commits_per_s: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p50_ratio: f64,
     /// The lowest and highest p50 ratio of any round.
+    #[serde(skip_deserializing)]
     p50_ratio_range: [f64; 2],
-    p99_ratio: f64,
-    commits_ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) p99_ratio: f64,
+    #[serde(deserialize_with = "nan_if_null")]
+    pub(crate) commits_ratio: f64,
 }
 
 /// Measures all settings and prints the figures.

@@ -9,7 +9,7 @@ use crate::clients::writers::{Commit, Writers};
 use crate::measure::Outcome;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use rustix::process::Signal;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -31,23 +31,23 @@ pub(crate) struct Arguments {
 }
 
 /// All commits and events of a run, timed in milliseconds since the first commit.
-#[derive(Debug, Default, Serialize)]
-struct Timeline {
-    commits: Vec<Point>,
-    events: Vec<Event>,
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Timeline {
+    pub(crate) commits: Vec<Point>,
+    pub(crate) events: Vec<Event>,
 }
 
-#[derive(Debug, Serialize)]
-struct Point {
-    at_ms: f64,
-    latency_us: f64,
-    voter: i32,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Point {
+    pub(crate) at_ms: f64,
+    pub(crate) latency_us: f64,
+    pub(crate) voter: i32,
 }
 
-#[derive(Debug, Serialize)]
-struct Event {
-    at_ms: f64,
-    what: &'static str,
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Event {
+    pub(crate) at_ms: f64,
+    pub(crate) what: String,
 }
 
 /// Runs the scenario and prints its timeline.
@@ -78,6 +78,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         (killed, "leader killed"),
     ] {
         let at_ms = ms(at - first);
+        let what = what.to_owned();
         timeline.events.push(Event { at_ms, what });
     }
     if arguments.json {
@@ -109,7 +110,7 @@ impl Timeline {
                 voter: commit.voter,
             });
             if segments.contains(&commit.base_offset) {
-                let what = "segment ends";
+                let what = "segment ends".to_owned();
                 timeline.events.push(Event { at_ms, what });
             }
             last = commit;

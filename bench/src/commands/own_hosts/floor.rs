@@ -6,7 +6,7 @@ use crate::systems::floor::way::{self, Way};
 use crate::systems::floor::{Engine, bound, measure};
 use crate::systems::site::Site;
 use clap::value_parser;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 #[derive(clap::Args)]
@@ -30,23 +30,23 @@ pub(crate) struct Arguments {
 }
 
 /// The commit latencies measured with one configuration.
-#[derive(Clone, Debug, Serialize)]
-struct Figures {
-    method: String,
-    commits: u64,
-    p50_us: f64,
-    p99_us: f64,
-    p999_us: f64,
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Figures {
+    pub(crate) method: String,
+    pub(crate) commits: u64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) p999_us: f64,
 }
 
 /// The JSON report, with the results of the fastest configuration and of all those tried.
-#[derive(Serialize)]
-struct Report<'a> {
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
     #[serde(flatten)]
-    best: &'a Figures,
+    pub(crate) best: Figures,
     /// The highest median latency that is plausible as this machine's baseline.
-    bound_us: f64,
-    tried: &'a [Figures],
+    pub(crate) bound_us: f64,
+    pub(crate) tried: Vec<Figures>,
 }
 
 /// Measures every selected configuration and prints the fastest.
@@ -71,14 +71,12 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let best = best.ok_or("--method matches no way to measure")?;
     let bound_us = bound::measure_us(&arguments.dir)?;
     if arguments.json {
-        println!(
-            "{}",
-            serde_json::to_string(&Report {
-                best,
-                bound_us,
-                tried: &tried
-            })?
-        );
+        let report = Report {
+            best: best.clone(),
+            bound_us,
+            tried,
+        };
+        println!("{}", serde_json::to_string(&report)?);
     } else if let Some(rate) = arguments.rate {
         println!(
             "floor at {rate} commits/s: p50 {} us, p99 {} us, p99.9 {} us ({})",

@@ -320,11 +320,7 @@ impl Session<'_> {
             quorum.lead_from_first_host()?;
         }
         let rows = Vec::from_iter(pauses.iter().map(|pause| json!({ "pause_ms": pause })));
-        table::write(
-            &self.arguments.out.join("failover.csv"),
-            &["pause_ms"],
-            &rows,
-        )?;
+        table::write(&self.arguments.out.join("failover.csv"), "pause_ms", &rows)?;
         let pause = Spread::of(pauses);
         self.conclusions.extend(pause.map(|millis| {
             let pause = duration(millis.median * 1e3);

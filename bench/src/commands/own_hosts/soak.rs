@@ -10,7 +10,7 @@ use crate::systems::Cluster;
 use crate::systems::processes::Processes;
 use crate::systems::quorate::{QuorumArguments, start_with_defaults};
 use clap::value_parser;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{Receiver, channel};
@@ -41,16 +41,16 @@ pub(crate) struct Arguments {
 }
 
 /// The commits that were due in one interval, and the largest voter at its end.
-#[derive(Serialize)]
-struct Interval {
-    end_s: f64,
-    commits: u64,
-    p50_us: f64,
-    p99_us: f64,
-    p999_us: f64,
-    max_us: f64,
-    memory_mib: f64,
-    disk_mib: u64,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Interval {
+    pub(crate) end_s: f64,
+    pub(crate) commits: u64,
+    pub(crate) p50_us: f64,
+    pub(crate) p99_us: f64,
+    pub(crate) p999_us: f64,
+    pub(crate) max_us: f64,
+    pub(crate) memory_mib: f64,
+    pub(crate) disk_mib: u64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

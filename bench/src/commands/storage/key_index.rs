@@ -10,7 +10,7 @@ use crate::measure::{Latencies, Outcome, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
 use quorate_client::{Condition, Write};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::net::TcpStream;
 use std::ops::Range;
 use std::time::{Duration, Instant};
@@ -45,18 +45,18 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Serialize)]
-struct Row {
-    keys: usize,
-    index_bytes_per_key: f64,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) keys: usize,
+    pub(crate) index_bytes_per_key: f64,
     /// The voter's resident memory after the keys were written.
-    loaded_mib: f64,
-    started_mib: f64,
-    start_s: f64,
-    get_p50_us: f64,
+    pub(crate) loaded_mib: f64,
+    pub(crate) started_mib: f64,
+    pub(crate) start_s: f64,
+    pub(crate) get_p50_us: f64,
     /// The KiB read from disk per get, which confirms that the values were not cached.
-    disk_kib_per_get: f64,
-    list_s: f64,
+    pub(crate) disk_kib_per_get: f64,
+    pub(crate) list_s: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

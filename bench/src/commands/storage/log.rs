@@ -11,7 +11,7 @@
 mod overlap;
 mod pairs;
 mod raw;
-mod rolls;
+pub(crate) mod rolls;
 mod shape;
 
 use crate::measure::Outcome;
@@ -20,7 +20,7 @@ use pairs::Comparison;
 use quorate_ring::pin_to_cpu;
 use quorate_storage::disk_io::FlushMethod;
 use rolls::Rolls;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use shape::Shape;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -78,17 +78,17 @@ fn rolls(text: &str) -> Result<u64, String> {
 }
 
 /// All results of the `log` benchmark.
-#[derive(Serialize)]
-struct Report {
-    flush_method: &'static str,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Report {
+    pub(crate) flush_method: String,
     /// The engine's latency divided by the bare ring's, for single 256-byte records.
-    latency_ratio_to_raw: Option<f64>,
+    pub(crate) latency_ratio_to_raw: Option<f64>,
     /// The engine's bandwidth divided by the bare ring's, for back-to-back 1 MiB write groups.
-    bandwidth_ratio_to_raw: Option<f64>,
-    rows: Vec<Comparison>,
-    rolls: Option<Rolls>,
+    pub(crate) bandwidth_ratio_to_raw: Option<f64>,
+    pub(crate) rows: Vec<Comparison>,
+    pub(crate) rolls: Option<Rolls>,
     /// The results of overlapping writes with flushes. Empty unless `--overlap` is given.
-    overlap: Vec<Overlap>,
+    pub(crate) overlap: Vec<Overlap>,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
@@ -124,7 +124,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         row.map(|row| row.ratio)
     };
     let report = Report {
-        flush_method: arguments.flush_method.name(),
+        flush_method: arguments.flush_method.name().to_owned(),
         latency_ratio_to_raw: ratio_of(shape::ONE_RECORD),
         bandwidth_ratio_to_raw: ratio_of(shape::FULL_GROUPS),
         rows,

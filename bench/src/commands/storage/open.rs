@@ -14,7 +14,7 @@ use quorate_raft::{Epoch, Offset};
 use quorate_ring::AlignedBuf;
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{Disk, DiskFile, FileDisk, LogConfig, OpenMode};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -47,20 +47,20 @@ pub(crate) struct Arguments {
 }
 
 /// The clean-open and crash-recovery results for one log size.
-#[derive(Serialize)]
-struct Row {
-    log_bytes: u64,
-    segments: usize,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) log_bytes: u64,
+    pub(crate) segments: usize,
     /// The median and maximum time to open the log after a clean shutdown.
-    clean_open_ms: [f64; 2],
+    pub(crate) clean_open_ms: [f64; 2],
     /// Whether the file system's caches were dropped before each clean open.
-    is_cold: bool,
+    pub(crate) is_cold: bool,
     /// The increase in resident memory caused by opening the log.
-    resident_bytes: i64,
-    recovery_bytes_per_second: f64,
-    raw_bytes_per_second: f64,
+    pub(crate) resident_bytes: i64,
+    pub(crate) recovery_bytes_per_second: f64,
+    pub(crate) raw_bytes_per_second: f64,
     /// The median ratio of recovery throughput to plain sequential read throughput.
-    scan_ratio_to_raw: f64,
+    pub(crate) scan_ratio_to_raw: f64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

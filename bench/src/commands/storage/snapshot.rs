@@ -11,7 +11,7 @@ use quorate_format::{BatchBuilder, Cleanup, CleanupPolicy, NewRecord};
 use quorate_raft::{Epoch, Offset};
 use quorate_storage::disk_io::FlushMethod;
 use quorate_storage::{FileDisk, LogConfig, ProducerLimits, SnapshotPlan, open_log};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -41,18 +41,18 @@ pub(crate) struct Arguments {
 }
 
 /// The snapshot results for one number of keys. Timings are medians over all rounds.
-#[derive(Serialize)]
-struct Row {
-    keys: u64,
-    log_bytes: u64,
-    snapshot_bytes: u64,
-    seconds: f64,
-    mb_per_s: f64,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) keys: u64,
+    pub(crate) log_bytes: u64,
+    pub(crate) snapshot_bytes: u64,
+    pub(crate) seconds: f64,
+    pub(crate) mb_per_s: f64,
     /// The throughput of writing the same number of bytes to a plain file, with one final fsync.
-    disk_mb_per_s: f64,
-    ratio_to_disk: f64,
+    pub(crate) disk_mb_per_s: f64,
+    pub(crate) ratio_to_disk: f64,
     /// The peak additional memory used while creating a snapshot.
-    memory_bytes: u64,
+    pub(crate) memory_bytes: u64,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

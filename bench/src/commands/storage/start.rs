@@ -5,7 +5,7 @@ use crate::measure::statistics::median;
 use crate::measure::{Outcome, output};
 use crate::systems::quorate::QuorumArguments;
 use quorate_testbed::Voters;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fs;
 use std::time::{Duration, Instant};
 
@@ -27,14 +27,14 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-#[derive(Serialize)]
-struct Row {
-    log_mb: u64,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) log_mb: u64,
     /// The median time from the restart to the first acknowledged append.
-    seconds: f64,
-    longest_s: f64,
+    pub(crate) seconds: f64,
+    pub(crate) longest_s: f64,
     /// Whether the file system's caches were dropped before each start.
-    is_cold: bool,
+    pub(crate) is_cold: bool,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {

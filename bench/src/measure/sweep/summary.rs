@@ -4,6 +4,7 @@ use super::Run;
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels};
 use crate::measure::statistics::{Spread, rounded};
+use crate::measure::table::distinct;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -95,12 +96,7 @@ pub(crate) struct Summary<'a>(pub(crate) &'a [Run]);
 
 impl Summary<'_> {
     fn systems(&self) -> Vec<&str> {
-        let mut seen = BTreeSet::new();
-        self.0
-            .iter()
-            .map(|run| &*run.system)
-            .filter(|system| seen.insert(*system))
-            .collect()
+        distinct(self.0.iter().map(|run| &*run.system))
     }
 
     fn cells(&self) -> impl Iterator<Item = (Load, Figure)> {

@@ -1,8 +1,12 @@
 //! The report sections for the `costs`, `scale` and `reading` benchmarks.
 
-use super::{Figures, Part, with};
-use crate::measure::{Outcome, table};
-use crate::report::{Report, list, number};
+use super::{Part, name_of, section};
+use crate::commands::commit_cost::costs;
+use crate::commands::local_quorum::{reading, scale};
+use crate::measure::Outcome;
+use crate::measure::table::{self, fixed};
+use crate::report::Report;
+use serde::Deserialize;
 use serde_json::Value;
 
 const COUNTS: &str = "
@@ -15,20 +19,15 @@ Timers and new buffers add the fractions. strace has a run of its own. It slows 
 events share a wait there.\n\n";
 
 /// The configurations to measure, as (row name, arguments of `costs`).
-const SET_UPS: [(&str, &[&str]); 6] = [
-    ("one loop", &[]),
-    ("128 in flight", &["--in-flight", "128"]),
-    ("100 consumers", &["--consumers", "100"]),
-    ("split loops", &["--set", "quorate.cores=split"]),
-    ("threads", &["--set", "io.engine=threads"]),
+const SET_UPS: [(&str, &str); 6] = [
+    ("one loop", ""),
+    ("128 in flight", "--in-flight 128"),
+    ("100 consumers", "--consumers 100"),
+    ("split loops", "--set quorate.cores=split"),
+    ("threads", "--set io.engine=threads"),
     (
         "threads with `log.flush.method=thread`",
-        &[
-            "--set",
-            "io.engine=threads",
-            "--set",
-            "log.flush.method=thread",
-        ],
+        "--set io.engine=threads --set log.flush.method=thread",
     ),
 ];
 
@@ -50,68 +49,59 @@ at half of the disk's speed and sends them through a socket.
 A plain reader gives the speed of the disk. \"direct\" is a reader with O_DIRECT and huge pages.
 The quiet commits are those around the read. All figures are medians of the rounds.\n\n";
 
-pub(super) fn measure(report: &Report<'_>) -> Outcome<Vec<Value>> {
+/// The column that the report adds to each row of `costs`.
+#[derive(Deserialize)]
+struct SetUp {
+    what: String,
+}
+
+pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
     let mut rows = Vec::new();
     for (what, arguments) in SET_UPS {
-        let measured = report.measure(&[&["costs", "--seconds", "2"], arguments].concat())?;
-        rows.extend(list(&measured).iter().map(|row| with(row, what)));
+        for mut row in report.measure::<Value>(&format!("costs --seconds 2 {arguments}"))? {
+            row["what"] = what.into();
+            rows.push(row);
+        }
     }
-    Ok(rows)
+    let columns = "what,role,calls,all_calls,switches,cpu_us,allocations,instructions";
+    table::write(&Part::Costs.path(report, "csv"), columns, &rows)
 }
 
-pub(super) fn write(out: &mut String, figures: &Figures) {
-    let (p50, p99, cpu) = (
-        ("p50 us", "p50_us", 0),
-        ("p99 us", "p99_us", 0),
-        ("CPU us", "cpu_us", 0),
-    );
-    let plain = |key, digits| (key, key, digits);
-    let counts = [
-        ("set-up", "what", 0),
-        plain("role", 0),
-        ("system calls", "all_calls", 1),
-        ("waits", "calls", 2),
-        plain("switches", 2),
-        cpu,
-        plain("allocations", 1),
-        plain("instructions", 0),
-    ];
-    section(out, COUNTS, figures.of(Part::Costs), &counts);
-    let scale = [
-        plain("work", 0),
-        plain("size", 0),
-        cpu,
-        ("memory MB", "memory_mb", 0),
-        p50,
-        p99,
-    ];
-    section(out, SCALE, figures.of(Part::Scale), &scale);
-    let reading = [
-        ("round trip ms", "round_trip_ms", 0),
-        ("MB/s", "mb_per_s", 0),
-        ("disk MB/s", "disk_mb_per_s", 0),
-        ("direct MB/s", "direct_mb_per_s", 0),
-        ("quiet p99 us", "quiet_p99_us", 0),
-        p99,
-    ];
-    section(out, READING, figures.of(Part::Reading), &reading);
-}
-
-/// Appends `text` and a table of `rows`, unless there are none. Each column is (heading, JSON
-/// field, decimals).
-fn section(out: &mut String, text: &str, rows: &[Value], columns: &[(&str, &str, usize)]) {
-    if rows.is_empty() {
-        return;
-    }
-    out.push_str(text);
-    *out += &table::header(&columns.iter().map(|column| column.0).collect::<Vec<_>>());
-    for row in rows {
-        let cells = columns
-            .iter()
-            .map(|(_, key, digits)| match row[key].as_str() {
-                Some(text) => text.replace('-', " "),
-                None => number(row, key, *digits),
-            });
-        *out += &table::line(&cells.collect::<Vec<_>>());
-    }
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
+    let set_ups: Vec<SetUp> = Part::Costs.rows(report)?;
+    let rows: Vec<costs::Row> = Part::Costs.rows(report)?;
+    let counts = table::of(set_ups.into_iter().zip(rows), |(set_up, row)| {
+        [
+            ("set-up", set_up.what),
+            ("role", row.role),
+            ("system calls", fixed(row.all_calls, 1)),
+            ("waits", fixed(row.calls, 2)),
+            ("switches", fixed(row.switches, 2)),
+            ("CPU us", fixed(row.cpu_us, 0)),
+            ("allocations", fixed(row.allocations, 1)),
+            ("instructions", fixed(row.instructions, 0)),
+        ]
+    });
+    let scale = table::of(Part::Scale.rows::<scale::Row>(report)?, |row| {
+        [
+            ("work", name_of(&row.work).replace('-', " ")),
+            ("size", row.size.to_string()),
+            ("CPU us", fixed(row.cpu_us, 0)),
+            ("memory MB", fixed(row.memory_mb, 0)),
+            ("p50 us", fixed(row.p50_us, 0)),
+            ("p99 us", fixed(row.p99_us, 0)),
+        ]
+    });
+    let reading = table::of(Part::Reading.rows::<reading::Row>(report)?, |row| {
+        let round_trip_ms = row.round_trip_ms.map(|ms| ms as f64);
+        [
+            ("round trip ms", fixed(round_trip_ms, 0)),
+            ("MB/s", fixed(row.mb_per_s, 0)),
+            ("disk MB/s", fixed(row.disk_mb_per_s, 0)),
+            ("direct MB/s", fixed(row.direct_mb_per_s, 0)),
+            ("quiet p99 us", fixed(row.quiet_p99_us, 0)),
+            ("p99 us", fixed(row.p99_us, 0)),
+        ]
+    });
+    Ok(section(COUNTS, &counts) + &section(SCALE, &scale) + &section(READING, &reading))
 }

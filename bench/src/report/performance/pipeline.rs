@@ -1,9 +1,11 @@
 //! The page that compares pipelined Fetch with one Fetch at a time, by load and round-trip time.
 
-use crate::measure::plot::{self, Labels, Series, distinct};
-use crate::measure::{Outcome, table};
-use crate::report::{Report, number};
-use serde_json::Value;
+use super::{Part, latency_ratios};
+use crate::commands::local_quorum::settings::Row;
+use crate::measure::Outcome;
+use crate::measure::plot::{self, Labels, Series};
+use crate::measure::table::{self, distinct, fixed};
+use crate::report::Report;
 use std::fmt::Write as _;
 
 /// The setting that allows only one outstanding Fetch, as in Kafka.
@@ -17,30 +19,29 @@ const OTHERS: [(&str, &str); 3] = [
     ("control", "control"),
 ];
 
-pub(super) fn measure(report: &Report<'_>) -> Outcome<Value> {
-    let mut arguments = vec!["settings", "--clients", "1", "--load", "0.02,0.1,0.3,0.6"];
-    arguments.extend(["--delay-ms", report.either("0.1,0.5,2.5,10", "0.5")]);
-    arguments.extend(["--rounds", report.either("5", "1"), "--seconds", "0.4"]);
-    for (setting, _) in OTHERS {
-        arguments.extend(["--set", setting]);
-    }
-    report.measure(&arguments)
+pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
+    let delays = report.either("0.1,0.5,2.5,10", "0.5");
+    let rounds = report.either("5", "1");
+    let loads = "--clients 1 --load 0.02,0.1,0.3,0.6 --seconds 0.4";
+    let line = format!("settings {loads} --delay-ms {delays} --rounds {rounds}");
+    Part::Pipeline.record_settings(report, &line, &OTHERS.map(|(setting, _)| setting))
 }
 
 /// The result rows for one network round-trip time.
-struct Distance<'a>(Vec<&'a Value>);
+struct Distance<'a>(Vec<&'a Row>);
 
 impl Distance<'_> {
-    fn of(&self, setting: &str) -> impl Iterator<Item = &Value> {
+    fn of(&self, setting: &str) -> impl Iterator<Item = &Row> {
         let rows = self.0.iter().copied();
-        rows.filter(move |row| row["setting"] == setting)
+        rows.filter(move |row| row.setting == setting)
     }
 
     /// Formats the range of p50 ratios for `setting`, over the fixed-rate rows if `has_rate` is set
     /// and the single-client rows otherwise.
     fn range(&self, setting: &str, has_rate: bool) -> String {
-        let rows = (self.of(setting)).filter(|row| row["rate"].is_number() == has_rate);
-        let mut ratios: Vec<f64> = rows.filter_map(|row| row["p50_ratio"].as_f64()).collect();
+        let rows = (self.of(setting)).filter(|row| row.rate.is_some() == has_rate);
+        let mut ratios: Vec<f64> = rows.map(|row| row.p50_ratio).collect();
+        ratios.retain(|ratio| ratio.is_finite());
         ratios.sort_by(f64::total_cmp);
         match ratios[..] {
             [] => "-".to_owned(),
@@ -51,10 +52,9 @@ impl Distance<'_> {
 
     fn lines(&self) -> Vec<Series> {
         let mut lines = Vec::new();
-        for percentile in ["p50", "p99"] {
+        for (index, percentile) in ["p50", "p99"].into_iter().enumerate() {
             for (setting, name) in [("defaults", "defaults"), OTHERS[0]] {
-                let key = format!("{percentile}_us");
-                let point = |row: &Value| row["rate"].as_f64().zip(row[&key].as_f64());
+                let point = |row: &Row| Some((row.rate?, [row.p50_us, row.p99_us][index]));
                 let points = self.of(setting).filter_map(point).collect();
                 lines.push((format!("{name}, {percentile}"), points));
             }
@@ -66,14 +66,14 @@ impl Distance<'_> {
         let names = OTHERS.map(|(_, name)| name);
         let mut text = table::header(&[["load", "defaults: p50 us", "p99 us"], names].concat());
         for defaults in self.of("defaults") {
-            let load = match defaults["rate"].as_f64() {
+            let load = match defaults.rate {
                 Some(rate) => format!("{rate} commits/s"),
                 None => "one client".to_owned(),
             };
             let ratios = OTHERS.map(|(setting, _)| {
-                table::ratios(self.of(setting).find(|row| row["rate"] == defaults["rate"]))
+                latency_ratios(self.of(setting).find(|row| row.rate == defaults.rate))
             });
-            let [p50, p99] = ["p50_us", "p99_us"].map(|key| number(defaults, key, 0));
+            let [p50, p99] = [defaults.p50_us, defaults.p99_us].map(|micros| fixed(micros, 0));
             text += &table::line(&[[load, p50, p99], ratios].concat());
         }
         text
@@ -81,13 +81,14 @@ impl Distance<'_> {
 }
 
 /// Draws the plots and returns the page.
-pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Outcome<String> {
+pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
+    let rows: Vec<Row> = Part::Pipeline.rows(report)?;
     let mut summary = table::header(&["round trip", "one client", "under load", "control"]);
     let mut sections = String::new();
-    let defaults = rows.iter().filter(|row| row["setting"] == "defaults");
-    for delay in distinct(defaults, "delay_ms") {
-        let distance = Distance(rows.iter().filter(|row| row["delay_ms"] == delay).collect());
-        let ms = 2.0 * delay.as_f64().unwrap_or_default();
+    let defaults = rows.iter().filter(|row| row.setting == "defaults");
+    for delay in distinct(defaults.map(|row| row.delay_ms)) {
+        let distance = Distance(rows.iter().filter(|row| row.delay_ms == delay).collect());
+        let ms = 2.0 * delay.unwrap_or_default();
         summary += &table::line(&[
             format!("{ms} ms"),
             distance.range(BASELINE_PULL, false),
@@ -95,20 +96,20 @@ pub(super) fn write(report: &Report<'_>, rows: &[Value]) -> Outcome<String> {
             distance.range("control", true),
         ]);
         let picture = format!("pipeline-{ms}ms");
-        let words = Labels {
+        let labels = Labels {
             caption: &format!("Commit latency by offered load, with a round trip of {ms} ms"),
             x: "commits per second",
             y: "microseconds",
         };
         plot::lines(
             &report.file_path(&picture, "svg"),
-            &words,
+            &labels,
             &distance.lines(),
         )?;
         writeln!(
             sections,
             "## Round trip of {ms} ms\n\n![{}]({})\n\n{}",
-            words.caption,
+            labels.caption,
             report.name(&picture, "svg"),
             distance.table()
         )?;

@@ -1,47 +1,18 @@
 //! The front page of the reports and the comparison behind it, from `quorate-bench rivals`.
 
-use super::{Figures, Part, Written};
+use super::Part;
+use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
     AERON, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
 };
-use crate::measure::plot::distinct;
 use crate::measure::statistics::Spread;
 use crate::measure::sweep::Run;
 use crate::measure::sweep::summary::{Figure, Load, Summary, Table};
-use crate::measure::table::{self, markdown};
+use crate::measure::table::{self, distinct, fixed, markdown};
+use crate::report::Report;
 use crate::report::origin::{self, Origin};
-use crate::report::{Report, number, words};
-use serde_json::Value;
 use std::fs;
-
-pub(super) const RUN_COLUMNS: &[&str] = &[
-    "system",
-    "variant",
-    "in_flight",
-    "connections",
-    "rate",
-    "round",
-    "seconds",
-    "commits_per_s",
-    "p50_us",
-    "p99_us",
-    "p999_us",
-    "nodes_cpus",
-    "client_cpus",
-    "client_cpu_us_per_record",
-];
-pub(super) const FSYNC_COLUMNS: &[&str] =
-    &["system", "usual_ms", "slowed_ms", "waits_for_majority"];
-pub(super) const TOOLS_COLUMNS: &[&str] = &[
-    "system",
-    "round",
-    "records",
-    "produced_per_s",
-    "consumed_per_s",
-    "end_to_end_mean_ms",
-    "end_to_end_p99_ms",
-];
 
 /// The entry for the long run in the list of pages.
 const SOAK_ROW: &str =
@@ -77,25 +48,24 @@ fn arguments(part: Part) -> &'static str {
     }
 }
 
-pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<Value> {
-    let peers = format!("--peers-dir={}", report.arguments.peers_dir.display());
-    let histograms = format!(
-        "--histograms={}",
-        report.file_path(part.key(), "hlog").display()
-    );
+pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     let quick = report.either(
         "",
         "--rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
     );
-    let words = arguments(part).split(' ').chain(quick.split_whitespace());
-    let histograms = (part.columns() == RUN_COLUMNS).then_some(&*histograms);
-    report.measure(&Vec::from_iter(words.chain([&*peers]).chain(histograms)))
+    let line = format!("{} {quick}", arguments(part));
+    let peers = report.peers_flag();
+    match part {
+        Part::Tools => part.record::<tools::Row>(report, &line, &[peers]),
+        Part::Fsync => part.record::<fsync::Row>(report, &line, &[peers]),
+        _ => part.record::<Run>(report, &line, &[peers, part.histograms_flag(report)]),
+    }
 }
 
-pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) -> Written {
+pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
     let read = |part: Part, caption| -> Outcome<Vec<Run>> {
-        let runs = table::read_rows(&report.file_path(part.key(), "csv"))?;
-        Summary(&runs).draw(&report.file_path(part.key(), "svg"), caption)?;
+        let runs = part.rows(report)?;
+        Summary(&runs).draw(&part.path(report, "svg"), caption)?;
         Ok(runs)
     };
     let logs = read(
@@ -117,13 +87,11 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
         "",
         "**This is a quick report. It only shows that each part runs.**\n\n",
     );
+    let has_soak = Part::Soak.path(report, "csv").exists();
     let front = format!(
         include_str!("front.txt"),
         quick = quick,
-        soak = match figures.of(Part::Soak) {
-            [] => "",
-            _ => SOAK_ROW,
-        },
+        soak = if has_soak { SOAK_ROW } else { "" },
         log_standing = logs.standing(QUORATE, &[AERON, NATS, KAFKA]),
         store_standing = stores.standing(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
@@ -146,8 +114,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin], figures: &Figures) 
         store_losses = losses(&store_losses),
         unflushed_losses = losses(&logs.losses(QUORATE, &[KAFKA_UNFLUSHED])),
         delivery = markdown(&Summary(&delivery).table()),
-        tools = tools(figures.of(Part::Tools)),
-        fsync = fsync(figures.of(Part::Fsync)),
+        tools = tools(&Part::Tools.rows(report)?),
+        fsync = fsync(&Part::Fsync.rows(report)?),
         origin = origin::paragraphs(origins),
         commands = commands
             .map(|part| format!("quorate-bench {}", arguments(part)))
@@ -163,50 +131,40 @@ fn losses(table: &Table) -> String {
     }
 }
 
-fn tools(rows: &[Value]) -> String {
-    let mut text = table::header(&[
-        "system",
-        "ProducerPerformance: records/s",
-        "ConsumerPerformance: records/s",
-        "EndToEndLatency: mean in ms",
-        "p99 in ms",
-    ]);
-    for system in distinct(rows.iter(), "system") {
-        let mut cells = vec![system.as_str().unwrap_or_default().to_owned()];
-        cells.extend(TOOLS_COLUMNS[3..].iter().map(|column| {
-            let own = rows.iter().filter(|row| row["system"] == system);
-            Spread::cell(Spread::of(
-                own.filter_map(|row| row[column].as_f64()).collect(),
-            ))
-        }));
-        text += &table::line(&cells);
-    }
-    text
+fn tools(rows: &[tools::Row]) -> String {
+    table::of(distinct(rows.iter().map(|row| &row.system)), |system| {
+        let cell = |figure: fn(&tools::Row) -> f64| {
+            let own = rows.iter().filter(|row| row.system == *system);
+            Spread::cell(Spread::of(own.map(figure).collect()))
+        };
+        let produced = cell(|row| row.produced_per_s);
+        let consumed = cell(|row| row.consumed_per_s);
+        let mean = cell(|row| row.end_to_end_mean_ms);
+        [
+            ("system", system.clone()),
+            ("ProducerPerformance: records/s", produced),
+            ("ConsumerPerformance: records/s", consumed),
+            ("EndToEndLatency: mean in ms", mean),
+            ("p99 in ms", cell(|row| row.end_to_end_p99_ms)),
+        ]
+    })
 }
 
-fn fsync(rows: &[Value]) -> String {
-    let mut text = table::header(&[
-        "system",
-        "fastest commit in ms",
-        "with two slow disks",
-        "waits for a majority's fsync",
-    ]);
-    for row in rows {
-        let verdict = if row["waits_for_majority"] == true {
-            // A system that is always this slow proves nothing.
-            match row["usual_ms"].as_f64() < Some(20.0) {
-                true => "yes",
-                false => "inconclusive",
-            }
-        } else {
+fn fsync(rows: &[fsync::Row]) -> String {
+    table::of(rows, |row| {
+        let verdict = if !row.waits_for_majority {
             "**no**"
+        } else if row.usual_ms < 20.0 {
+            "yes"
+        } else {
+            // A system that is always this slow proves nothing.
+            "inconclusive"
         };
-        text += &table::line(&[
-            words(row, "system"),
-            &number(row, "usual_ms", 1),
-            &number(row, "slowed_ms", 1),
-            verdict,
-        ]);
-    }
-    text
+        [
+            ("system", row.system.clone()),
+            ("fastest commit in ms", fixed(row.usual_ms, 1)),
+            ("with two slow disks", fixed(row.slowed_ms, 1)),
+            ("waits for a majority's fsync", verdict.to_owned()),
+        ]
+    })
 }

@@ -103,21 +103,18 @@ fn measure(
     let load = Loop::Open(RATE);
     Ok(Row {
         name: name.to_owned(),
-        kind: load.name(),
+        kind: load.name().to_owned(),
         load: load.value(),
         record_size,
-        p50_us: None,
         p75_us: Some(stats.p75_ms * 1e3),
-        p90_us: None,
         p99_us: Some(stats.p99_ms * 1e3),
         p999_us: Some(stats.p999_ms * 1e3),
-        p9999_us: None,
-        max_us: None,
         commits_per_s: (stats.bytes_per_s / record_size as f64).round(),
         servers_cpu_s_per_million: usage.servers_cpu_s / commits * 1e6,
         client_cpu_s_per_million: 0.0,
         disk_bytes_per_commit: usage.disk_bytes / commits,
         disk_flushes_per_commit: usage.disk_flushes / commits,
+        ..Row::default()
     })
 }
 

@@ -54,7 +54,7 @@ pub(super) fn measure(
                     continue;
                 }
                 let mut row = cell.row(subject.system, Loop::Closed(clients), record_size);
-                row.kind = "sustained";
+                row.kind = "sustained".to_owned();
                 report(rows, vec![row], arguments.json);
             }
         }

@@ -8,7 +8,7 @@ use super::systems::{Running, Sources, System};
 use crate::measure::{Outcome, Plan, output};
 use crate::systems::site::Site;
 use quorate_testbed::{DiskModel, DiskSpeed, FileSystem, ModelDisk};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
 const SLOW_FLUSH: Duration = Duration::from_millis(40);
@@ -21,14 +21,14 @@ const MODEL: DiskModel = DiskModel {
     speed: DiskSpeed::UNLIMITED,
 };
 
-#[derive(Serialize)]
-struct Row {
-    system: String,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) system: String,
     /// The fastest commit while all disks flush at once.
-    usual_ms: f64,
+    pub(crate) usual_ms: f64,
     /// The fastest commit while any two disks flush slowly.
-    slowed_ms: f64,
-    waits_for_majority: bool,
+    pub(crate) slowed_ms: f64,
+    pub(crate) waits_for_majority: bool,
 }
 
 pub(super) fn run(systems: &[System], sources: &Sources, json: bool) -> Outcome<()> {

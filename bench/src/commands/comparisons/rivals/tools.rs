@@ -4,23 +4,23 @@ use super::systems::Topic;
 use crate::measure::sweep::{Order, turns};
 use crate::measure::{Outcome, output};
 use crate::systems::processes::{output_of, peer_file};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::process::Command;
 
 /// EndToEndLatency sends one record at a time, so it gets only this fraction of the records.
 const LATENCY_RECORDS_DIVISOR: u32 = 150;
 
-#[derive(Serialize)]
-struct Row {
-    system: &'static str,
-    round: usize,
-    records: u32,
-    produced_per_s: f64,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Row {
+    pub(crate) system: String,
+    pub(crate) round: usize,
+    pub(crate) records: u32,
+    pub(crate) produced_per_s: f64,
     /// The consumer's rate without the time that it needs to join its group.
-    consumed_per_s: f64,
-    end_to_end_mean_ms: f64,
-    end_to_end_p99_ms: f64,
+    pub(crate) consumed_per_s: f64,
+    pub(crate) end_to_end_mean_ms: f64,
+    pub(crate) end_to_end_p99_ms: f64,
 }
 
 pub(super) fn run(
@@ -69,7 +69,7 @@ pub(super) fn run(
             "--record-size 256 --producer-acks all",
         )?;
         rows.push(Row {
-            system: topic.system,
+            system: topic.system.to_owned(),
             round,
             records,
             produced_per_s: number_after_last(&produced, "records sent,")?,

@@ -8,7 +8,7 @@
 use crate::measure::Outcome;
 use crate::systems::bare_ring::zeroed;
 use quorate_ring::{AlignedBuf, Completion, CompletionKind, Ring, RingConfig, Wait};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::os::fd::OwnedFd;
 use std::path::Path;
@@ -22,17 +22,17 @@ const MARK: u64 = 2;
 const FLUSH: u64 = 3;
 
 /// The results of serial and overlapped writing for one write group size.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Overlap {
-    group_bytes: u64,
-    serial_groups_per_s: f64,
-    serial_p50_us: f64,
+    pub(crate) group_bytes: u64,
+    pub(crate) serial_groups_per_s: f64,
+    pub(crate) serial_p50_us: f64,
     /// The estimated commit latency without overlap: half the interval between write groups plus
     /// the latency of one group.
-    serial_commit_us: f64,
-    overlapped_groups_per_s: f64,
-    overlapped_p50_us: f64,
-    overlapped_commit_us: f64,
+    pub(crate) serial_commit_us: f64,
+    pub(crate) overlapped_groups_per_s: f64,
+    pub(crate) overlapped_p50_us: f64,
+    pub(crate) overlapped_commit_us: f64,
 }
 
 /// Compares serial and overlapped writing for write groups of 4 KiB, 64 KiB and 1 MiB.

@@ -9,7 +9,7 @@ use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_ring::Wait;
 use quorate_storage::LogConfig;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::collections::VecDeque;
 use std::fmt;
 use std::path::Path;
@@ -19,26 +19,26 @@ use std::time::{Duration, Instant};
 const GROUPS_AHEAD: i64 = 2;
 
 /// The results of the storage engine and the bare ring for one workload.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Comparison {
     pub(crate) shape: String,
     /// The total size of the batches in one write group.
-    group_bytes: u64,
-    pairs: usize,
-    engine_p50_us: f64,
-    engine_p99_us: f64,
-    raw_p50_us: f64,
-    raw_p99_us: f64,
+    pub(crate) group_bytes: u64,
+    pub(crate) pairs: usize,
+    pub(crate) engine_p50_us: f64,
+    pub(crate) engine_p99_us: f64,
+    pub(crate) raw_p50_us: f64,
+    pub(crate) raw_p99_us: f64,
     /// The median ratio of engine to bare ring. It compares bandwidth for back-to-back workloads,
     /// and latency otherwise.
     pub(crate) ratio: f64,
     /// The lower bound of the 95% confidence interval of `ratio`.
-    ratio_low: f64,
-    ratio_high: f64,
+    pub(crate) ratio_low: f64,
+    pub(crate) ratio_high: f64,
     /// The engine's `io_uring_enter` calls per write group.
-    enters_per_group: f64,
+    pub(crate) enters_per_group: f64,
     /// The median ratio between consecutive runs of the engine, which shows the noise.
-    control: Option<f64>,
+    pub(crate) control: Option<f64>,
 }
 
 /// The timings collected for either the engine or the bare ring.

@@ -8,7 +8,7 @@ use crate::measure::{Latencies, Outcome};
 use quorate_engine::loops::lone_log::LoneLog;
 use quorate_storage::LogConfig;
 use quorate_storage::disk_io::FlushMethod;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -18,27 +18,27 @@ use std::time::{Duration, Instant};
 const SEGMENT_BYTES: u64 = 8 << 20;
 
 /// The append latencies measured around segment rolls.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Rolls {
-    rolls: u64,
+    pub(crate) rolls: u64,
     /// The number of baseline appends, made while no preallocation was running.
-    quiet: u64,
-    quiet_p50_us: f64,
-    quiet_p99_us: f64,
-    quiet_p999_us: f64,
+    pub(crate) quiet: u64,
+    pub(crate) quiet_p50_us: f64,
+    pub(crate) quiet_p99_us: f64,
+    pub(crate) quiet_p999_us: f64,
     /// The number of appends made while the next segment was being preallocated.
-    preparing: u64,
-    preparing_p50_us: f64,
-    preparing_p99_us: f64,
-    preparing_p999_us: f64,
+    pub(crate) preparing: u64,
+    pub(crate) preparing_p50_us: f64,
+    pub(crate) preparing_p99_us: f64,
+    pub(crate) preparing_p999_us: f64,
     /// The p99.9 latency during preallocation divided by the baseline p99.9, as the median over
     /// pairs of segments.
-    preparing_p999_ratio: f64,
+    pub(crate) preparing_p999_ratio: f64,
     /// The median latency of the first append to a new segment.
-    first_p50_us: f64,
-    first_max_us: f64,
+    pub(crate) first_p50_us: f64,
+    pub(crate) first_max_us: f64,
     /// The amount by which `first_p50_us` exceeds the baseline p99 latency.
-    first_over_quiet_p99_us: f64,
+    pub(crate) first_over_quiet_p99_us: f64,
 }
 
 /// Appends one record at a time until `count` segments have rolled. Every second segment is a
