@@ -8,5 +8,6 @@ mod flame;
 mod floor;
 mod hosts;
 mod kubernetes;
+mod layout;
 mod load;
 mod rivals;
