@@ -202,7 +202,7 @@ impl Report<'_> {
     }
 
     /// Returns `short` for a `--quick` report, and `long` otherwise.
-    fn either<'a>(&self, long: &'a str, short: &'a str) -> &'a str {
+    fn full_or_quick<'a>(&self, long: &'a str, short: &'a str) -> &'a str {
         match self.arguments.quick {
             true => short,
             false => long,

@@ -1,7 +1,7 @@
 //! A closed-loop key-value workload in which each client owns one key and verifies every result.
 
 use super::TOPIC;
-use crate::measure::tasks::{self, all};
+use crate::measure::tasks::{self, join_all};
 use crate::measure::{Latencies, Outcome, Plan};
 use bytes::Bytes;
 use quorate_client::{Client, ClientBuilder, ClientOptions, Condition, KeyError, Offset, Write};
@@ -97,11 +97,11 @@ pub(crate) async fn run(stores: &[impl Store], call: Call, plan: &Plan) -> Outco
         version: -1,
     });
     let created = owners.map(|mut one| async move { one.call(Call::Put).await.map(|()| one) });
-    let owners = all(created).await?;
+    let owners = join_all(created).await?;
     let (latencies, owners) =
         tasks::run(plan, owners, async move |owner| owner.call(call).await).await?;
     if call == Call::ConditionalPut {
-        all(owners.into_iter().map(Owner::check_refusal)).await?;
+        join_all(owners.into_iter().map(Owner::check_refusal)).await?;
     }
     Ok(latencies)
 }

@@ -20,11 +20,11 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// A producer context that sends each record's client and delivery error, if any, to a channel.
-struct Delivered(Sender<(usize, Option<KafkaError>)>);
+struct DeliveryReports(Sender<(usize, Option<KafkaError>)>);
 
-impl ClientContext for Delivered {}
+impl ClientContext for DeliveryReports {}
 
-impl ProducerContext for Delivered {
+impl ProducerContext for DeliveryReports {
     type DeliveryOpaque = usize;
 
     fn delivery(&self, result: &DeliveryResult<'_>, client: usize) {
@@ -114,7 +114,7 @@ pub(crate) fn producer(servers: &[String], settings: &[String]) -> Outcome<Commi
 }
 
 struct Load<'a> {
-    producer: ThreadedProducer<Delivered>,
+    producer: ThreadedProducer<DeliveryReports>,
     delivered: Receiver<(usize, Option<KafkaError>)>,
     topic: &'a str,
     value: Vec<u8>,
@@ -123,7 +123,7 @@ struct Load<'a> {
 impl<'a> Load<'a> {
     fn new(config: &ClientConfig, topic: &'a str, record_size: usize) -> Result<Self, KafkaError> {
         let (sender, delivered) = channel();
-        let producer: ThreadedProducer<_> = config.create_with_context(Delivered(sender))?;
+        let producer: ThreadedProducer<_> = config.create_with_context(DeliveryReports(sender))?;
         Ok(Self {
             producer,
             delivered,

@@ -224,7 +224,7 @@ impl<'a> Load<'a> {
             self.send(index);
         }
         let mut done = Vec::new();
-        let mut last_sign = Instant::now();
+        let mut last_completion = Instant::now();
         while !self.is_over() {
             let timeout = Some(self.begin_due()?.min(silence_max / 30));
             let wait = match plan.spin.is_zero() {
@@ -237,8 +237,8 @@ impl<'a> Load<'a> {
             self.ring.turn(wait, &mut done)?;
             let now = Instant::now();
             if !done.is_empty() {
-                last_sign = now;
-            } else if now - last_sign >= silence_max + self.plan.interval() {
+                last_completion = now;
+            } else if now - last_completion >= silence_max + self.plan.interval() {
                 return Err(io::Error::other(format!("no response for {silence_max:?}")).into());
             }
             for completion in done.drain(..) {

@@ -89,7 +89,13 @@ impl Reader {
         let (servers, topic) = (servers.to_vec(), topic.to_owned());
         let (stopped, read) = (Arc::clone(&stop), Arc::clone(&bytes));
         let thread = thread::spawn(move || {
-            client::run(read_on(&servers, &topic, bytes_per_s, &stopped, &read))?
+            client::run(read_until_stopped(
+                &servers,
+                &topic,
+                bytes_per_s,
+                &stopped,
+                &read,
+            ))?
         });
         Self {
             stop,
@@ -109,7 +115,7 @@ impl Reader {
     }
 }
 
-async fn read_on(
+async fn read_until_stopped(
     servers: &[String],
     topic: &str,
     bytes_per_s: u64,

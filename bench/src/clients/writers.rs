@@ -98,13 +98,13 @@ impl Writers {
         self.commits.try_iter().collect()
     }
 
-    fn next_commit(&mut self, is_meant: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
+    fn next_commit(&mut self, matches: impl Fn(&Commit) -> bool) -> Outcome<Commit> {
         let end = Instant::now() + TIMEOUT;
         loop {
             let left = end.saturating_duration_since(Instant::now());
             let commit = self.commits.recv_timeout(left);
             let commit = commit.map_err(|_| format!("no matching commit within {TIMEOUT:?}"))?;
-            if is_meant(&commit) {
+            if matches(&commit) {
                 return Ok(commit);
             }
         }
@@ -131,12 +131,12 @@ impl Writer {
     fn run(&self) {
         while !self.stop.load(Ordering::Acquire) {
             // Every error is handled by reconnecting.
-            let _ = self.write_until_it_breaks();
+            let _ = self.write_until_disconnected();
             thread::sleep(PAUSE);
         }
     }
 
-    fn write_until_it_breaks(&self) -> Outcome<()> {
+    fn write_until_disconnected(&self) -> Outcome<()> {
         let mut session = Session::new(&self.topic, self.batch.clone());
         let mut stream = open(&self.address, &mut session)?;
         while !self.stop.load(Ordering::Acquire) {

@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn stall_beyond_the_range_counts_as_the_longest() {
+    fn a_latency_above_the_histogram_range_is_clamped_to_its_maximum() {
         let mut latencies = Latencies::new();
         latencies.record(Duration::from_secs(3600));
         assert!(latencies.max_us() > 5.9e7);

@@ -109,7 +109,7 @@ pub(crate) fn resident_mib(processes: &[u32]) -> io::Result<f64> {
 }
 
 /// Returns whether all `processes` still run. One that has exited has no memory, even as a zombie.
-pub(crate) fn all_run(processes: &[u32]) -> bool {
+pub(crate) fn all_are_running(processes: &[u32]) -> bool {
     resident_mib(processes).is_ok()
 }
 
@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_process_is_seen_to_be_busy() {
+    fn the_meter_reports_the_cpu_time_of_a_spinning_process() {
         let meter = Meter::new(
             vec![std::process::id()],
             Path::new(env!("CARGO_MANIFEST_DIR")),

@@ -62,7 +62,7 @@ impl Schedule {
 
     /// Returns whether no further commit will start.
     pub(crate) fn has_ended(&self, now: Instant) -> bool {
-        self.due.unwrap_or(now) >= self.measured.end || self.budget.has_run_out()
+        self.due.unwrap_or(now) >= self.measured.end || self.budget.is_exhausted()
     }
 
     /// Returns whether a commit that started at `start` counts, and is not part of the warm-up.

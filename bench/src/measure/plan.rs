@@ -45,7 +45,7 @@ impl Plan {
         (self.duration + overrun).as_secs_f64()
     }
 
-    pub(crate) fn is_lone(&self) -> bool {
+    pub(crate) fn has_one_client(&self) -> bool {
         self.clients == 1
     }
 
@@ -99,7 +99,7 @@ impl Budget {
     }
 
     /// Ends all loads that share this budget, including open loops.
-    pub(crate) fn use_up(&self) {
+    pub(crate) fn exhaust(&self) {
         self.lower_to(-1);
     }
 
@@ -110,7 +110,7 @@ impl Budget {
     }
 
     /// Returns whether the budget has ended a load early.
-    pub(crate) fn has_run_out(&self) -> bool {
+    pub(crate) fn is_exhausted(&self) -> bool {
         let left = self.0.as_ref();
         left.is_some_and(|left| left.load(Ordering::Relaxed) < 0)
     }

@@ -121,8 +121,8 @@ pub(crate) fn panels(
             .flat_map(|(_, series)| series)
             .flat_map(|(_, points)| points)
     };
-    let x = around(points().map(|(x, _)| *x));
-    let y = around(points().map(|(_, y)| *y));
+    let x = padded_range(points().map(|(x, _)| *x));
+    let y = padded_range(points().map(|(_, y)| *y));
     let (root, pens) = sheet_with_legend(path, labels, &panels[0].1)?;
     for (area, (y_label, series)) in root.split_evenly((1, panels.len())).iter().zip(panels) {
         let mut chart =
@@ -149,7 +149,7 @@ pub(crate) fn lines_over_time(
         .map(|(x, _)| x)
         .chain(events.iter().map(|(at, _)| *at))
         .fold(1.0, f64::max);
-    let y = around(points().map(|(_, y)| y));
+    let y = padded_range(points().map(|(_, y)| y));
     let (root, pens) = sheet_with_legend(path, labels, series)?;
     let lanes = lanes_of(events, end);
     let mut chart = builder(&root)
@@ -257,8 +257,8 @@ where
         .label_style(FONT)
         .x_desc(x)
         .y_desc(y)
-        .x_label_formatter(&|x| short(*x))
-        .y_label_formatter(&|y| short(*y))
+        .x_label_formatter(&|x| axis_label(*x))
+        .y_label_formatter(&|y| axis_label(*y))
         .draw()?;
     Ok(())
 }
@@ -309,7 +309,7 @@ fn log_axis(range: &Range<f64>, labels_max: usize) -> LogAxis {
 }
 
 /// Returns an axis range that covers all positive `values` with a margin.
-fn around(values: impl Iterator<Item = f64>) -> Range<f64> {
+fn padded_range(values: impl Iterator<Item = f64>) -> Range<f64> {
     let (low, high) = values
         .filter(|value| *value > 0.0)
         .fold((f64::MAX, 0.0), |(low, high): (f64, f64), value| {
@@ -322,7 +322,7 @@ fn around(values: impl Iterator<Item = f64>) -> Range<f64> {
 }
 
 /// Formats an axis label, with a `k` or `M` suffix for large numbers.
-fn short(number: f64) -> String {
+fn axis_label(number: f64) -> String {
     match number {
         number if number >= 1e6 => format!("{}M", number / 1e6),
         number if number >= 1e3 => format!("{}k", number / 1e3),

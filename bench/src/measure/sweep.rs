@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_under_overload_ends_only_that_line() {
+    fn a_system_that_fails_under_overload_skips_higher_rates_while_others_continue() {
         let method = Method {
             rounds: 1,
             seconds: 1.0,

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn range_takes_one_cell() {
+    fn a_range_is_written_as_one_csv_cell() {
         assert_eq!(cell(&json!([0.9, 1.25])), "0.9 to 1.25");
     }
 }

@@ -24,7 +24,7 @@ pub(crate) fn block_on<T>(work: impl Future<Output = Outcome<T>>) -> Outcome<T> 
 }
 
 /// Runs the futures concurrently, and returns their results in order.
-pub(crate) async fn all<T: 'static>(
+pub(crate) async fn join_all<T: 'static>(
     futures: impl Iterator<Item = impl Future<Output = Outcome<T>> + 'static>,
 ) -> Outcome<Vec<T>> {
     let mut results = Vec::new();

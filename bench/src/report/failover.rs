@@ -48,7 +48,7 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
         if client.starts_with("librdkafka") && !cfg!(feature = "peers") {
             continue;
         }
-        let rounds = report.either(rounds, "1");
+        let rounds = report.full_or_quick(rounds, "1");
         for row in report.measure::<Figures>(&format!("failover --rounds {rounds} {arguments}"))? {
             text += &table::line(&[
                 client,

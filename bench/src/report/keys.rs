@@ -62,12 +62,15 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
     let program = arguments.quorate.iter();
     let program = Vec::from_iter(program.map(|path| format!("--quorate={path}")));
-    let (rounds, seconds) = (report.either("7", "1"), report.either("0.6", "0.3"));
+    let (rounds, seconds) = (
+        report.full_or_quick("7", "1"),
+        report.full_or_quick("0.6", "0.3"),
+    );
     let line = format!("keys --rounds {rounds} --seconds {seconds}");
     let flags = [&program[..], &[report.peers_flag()]].concat();
     let calls: Vec<Row> = report.measure_with(&line, &flags)?;
-    let keys = report.either("100000,1000000,10000000", "10000,100000");
-    let starts = report.either("3", "1");
+    let keys = report.full_or_quick("100000,1000000,10000000", "10000,100000");
+    let starts = report.full_or_quick("3", "1");
     let line = format!("key-index --keys {keys} --rounds {starts}");
     let index: Vec<key_index::Row> = report.measure_with(&line, &program)?;
     let origin = Origin {

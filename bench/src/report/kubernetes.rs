@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 /// The pause before each run. A virtual machine can stall for seconds after the previous run has
 /// freed gigabytes of memory, which would count against the system that runs next.
-const REST: Duration = Duration::from_secs(20);
+const PAUSE_BEFORE_RUN: Duration = Duration::from_secs(20);
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let (arguments, start) = (report.arguments, Instant::now());
@@ -91,7 +91,7 @@ fn hold(report: &Report<'_>, system: System, searched: &[Figures]) -> Vec<Figure
 /// failure is returned as a row.
 fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) -> Vec<Figures> {
     if !report.arguments.quick {
-        std::thread::sleep(REST);
+        std::thread::sleep(PAUSE_BEFORE_RUN);
     }
     let limit_seconds = part.seconds_max();
     let (arguments, name) = (report.arguments, part.name_with(system));

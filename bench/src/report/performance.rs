@@ -197,7 +197,7 @@ pub(super) fn write(report: &Report<'_>, missed: &mut Vec<String>) -> Outcome<St
 /// Measures `part`, and writes its CSV file.
 fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     // Completes a command line for a full or a quick report.
-    let line = |start, full, quick| format!("{start} {}", report.either(full, quick));
+    let line = |start, full, quick| format!("{start} {}", report.full_or_quick(full, quick));
     match part {
         Part::Logs | Part::Stores | Part::Delivery | Part::Tools | Part::Fsync => {
             rivals::measure(report, part)

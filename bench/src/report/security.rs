@@ -18,7 +18,7 @@ voters and the client share the CPUs, so the rates include the work of both ends
 
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let rounds = report.either("15", "1");
+    let rounds = report.full_or_quick("15", "1");
     let rows = report.measure::<Row>(&format!("secured --rounds {rounds} --seconds 0.4"))?;
     let origin = Origin::now(report, "security")?;
     let mut text = INTRODUCTION.to_owned();

@@ -43,12 +43,12 @@ Before each start the file system's caches are dropped. This log has no key inde
 
 /// Measures everything and returns the page.
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let keys = report.either("10000,1000000,10000000", "1000,10000");
+    let keys = report.full_or_quick("10000,1000000,10000000", "1000,10000");
     let making = report.measure::<snapshot::Row>(&format!("snapshot --keys {keys}"))?;
-    let rounds = report.either("3", "1");
+    let rounds = report.full_or_quick("3", "1");
     let line = format!("disturbed --by nothing,snapshot,load --rounds {rounds}");
     let beside = report.measure::<Figures>(&line)?;
-    let sizes = report.either("1000,10000", "50");
+    let sizes = report.full_or_quick("1000,10000", "50");
     let starts = report.measure::<start::Row>(&format!("start --mb {sizes}"))?;
     let origin = Origin::now(report, "snapshots")?;
     let mut text = INTRODUCTION.to_owned();

@@ -17,7 +17,7 @@ const MODEL_BYTES: usize = 6 << 30;
 
 /// The model, unless `--volume` names real devices.
 #[derive(clap::Args)]
-pub(crate) struct Choice {
+pub(crate) struct VolumeArguments {
     /// Three directories, each on a device of its own. Default: modelled volumes, which need root
     #[arg(long, value_delimiter = ',', value_name = "DIR,DIR,DIR")]
     #[arg(conflicts_with_all = ["request_us", "flush_us", "requests_per_s", "mb_per_s"])]
@@ -36,7 +36,7 @@ pub(crate) struct Choice {
     mb_per_s: u32,
 }
 
-impl Choice {
+impl VolumeArguments {
     fn model(&self) -> DiskModel {
         DiskModel {
             bytes: MODEL_BYTES,
@@ -69,7 +69,7 @@ pub(crate) struct Traffic {
 
 impl Volumes {
     /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
-    pub(crate) fn new(choice: &Choice, parent: &Path) -> Outcome<Self> {
+    pub(crate) fn new(choice: &VolumeArguments, parent: &Path) -> Outcome<Self> {
         let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
         if roots.is_empty() {
             ModelDisk::check_machine().map_err(|lack| {

@@ -94,7 +94,7 @@ fn is_hang_up(error: &(dyn Error + 'static)) -> bool {
 
 /// Measures the baseline commit latency with blocking system calls and no CPU pinning. On a slow
 /// disk, the configuration hardly matters.
-pub(crate) fn measure_at(site: &Site, seconds: f64) -> Outcome<Latencies> {
+pub(crate) fn measure_blocking(site: &Site, seconds: f64) -> Outcome<Latencies> {
     measure(&way::all(1)[0], site, seconds, None)
 }
 

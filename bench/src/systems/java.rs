@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use super::processes::{Processes, peer_file, poll_with_pause};
-use crate::measure::meter::all_run;
+use crate::measure::meter::all_are_running;
 use crate::measure::{Latencies, Outcome, Plan};
 use std::cell::RefCell;
 use std::path::Path;
@@ -39,7 +39,7 @@ pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -
 /// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
 pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
     poll_with_pause(START_LIMIT, START_POLL, || {
-        match all_run(&nodes.process_ids()) {
+        match all_are_running(&nodes.process_ids()) {
             true => poll().map(Some),
             false => Some(None),
         }

@@ -57,12 +57,12 @@ pub(crate) fn start(peers: &Path, site: &Site, topics: &[&str]) -> Outcome<Rc<Pr
         fs::create_dir(&data)?;
         let config = data.with_extension("properties");
         let replica = port + REPLICA_DISTANCE;
-        let distant = site.peer_address(replica)?;
+        let advertised = site.peer_address(replica)?;
         let text = format!(
             "process.roles=broker,controller\nnode.id={id}\ncontroller.quorum.voters={voters}\n\
              listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{},\
              REPLICA://127.0.0.1:{replica}\n\
-             advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICA://{distant}\n\
+             advertised.listeners=PLAINTEXT://127.0.0.1:{port},REPLICA://{advertised}\n\
              controller.listener.names=CONTROLLER\ninter.broker.listener.name=REPLICA\n\
              listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,\
              REPLICA:PLAINTEXT\n\

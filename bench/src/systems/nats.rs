@@ -17,11 +17,11 @@ pub(crate) fn start(peers: &Path, site: &Site, stream: &Stream) -> Outcome<Rc<Pr
     let program = peer_file(peers, "nats-server")?;
     let mut processes = Processes::new(&site.parent)?;
     let peer = |port| format!("127.0.0.1:{}", port + PEER_PORT_DISTANCE);
-    let distant = PORTS
+    let advertised = PORTS
         .iter()
         .map(|port| site.peer_address(port + PEER_PORT_DISTANCE));
-    let distant = distant.collect::<Result<Vec<_>, _>>()?;
-    let routes = Vec::from_iter(distant.iter().map(|peer| format!("nats://{peer}")));
+    let advertised = advertised.collect::<Result<Vec<_>, _>>()?;
+    let routes = Vec::from_iter(advertised.iter().map(|peer| format!("nats://{peer}")));
     for (index, port) in PORTS.into_iter().enumerate() {
         let store = site
             .dir(index, processes.directory())
@@ -34,7 +34,7 @@ pub(crate) fn start(peers: &Path, site: &Site, stream: &Stream) -> Outcome<Rc<Pr
              jetstream {{ store_dir: {store:?}, sync_interval: always }}\n\
              cluster {{ name: bench, listen: {:?}, advertise: \"{}\", routes: {routes:?} }}\n",
                 peer(port),
-                distant[index]
+                advertised[index]
             ),
         )?;
         let mut command = Command::new(&program);

@@ -46,7 +46,7 @@ const LAG_MAX: i64 = 50;
 const STABLE_PERIOD: Duration = Duration::from_millis(300);
 
 /// The maximum time to wait for a signalled voter to exit, allowing for a slow disk.
-const ENDS_WITHIN: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The environment variable that presets the result of [`flush_method`], skipping the disk probe.
 pub(crate) const FLUSH_METHOD: &str = "QUORATE_BENCH_FLUSH_METHOD";
@@ -140,7 +140,7 @@ pub(crate) struct Quorum {
     is_relayed: bool,
     is_unpinned: bool,
     /// The running `quorate quorum transfer` command, if any.
-    order: Option<Process>,
+    transfer: Option<Process>,
     /// Whether the last signal sent to a voter was SIGTERM or SIGKILL.
     expects_exit: bool,
 }
@@ -179,7 +179,7 @@ impl Quorum {
             is_kept: setup.is_kept,
             is_relayed: setup.is_relayed,
             is_unpinned: setup.is_unpinned,
-            order: None,
+            transfer: None,
             expects_exit: false,
         };
         for id in 1..=i32::from(setup.voters + setup.observers) {
@@ -258,13 +258,13 @@ impl Quorum {
 
     /// Returns the base offsets of a voter's segments, in no particular order.
     pub(crate) fn segments(&self, id: i32) -> io::Result<Vec<i64>> {
-        let mut firsts = Vec::new();
+        let mut base_offsets = Vec::new();
         for entry in fs::read_dir(self.voters().log_dir(id))? {
             let name = entry?.file_name();
             let first = name.to_str().and_then(|name| name.strip_suffix(".log"));
-            firsts.extend(first.and_then(|first| first.parse::<i64>().ok()));
+            base_offsets.extend(first.and_then(|first| first.parse::<i64>().ok()));
         }
-        Ok(firsts)
+        Ok(base_offsets)
     }
 
     /// Sets the one-way network delay between all voters.
@@ -282,14 +282,14 @@ impl Quorum {
 
     /// Waits until all voters have stayed caught up under one leader, and returns the leader's ID.
     pub(crate) fn wait_until_stable(&self) -> Outcome<i32> {
-        let mut whole_since: Option<(i32, Instant)> = None;
+        let mut caught_up_since: Option<(i32, Instant)> = None;
         let leader = poll_with_pause(TIMEOUT, PAUSE, || {
-            whole_since = match (self.leader_of_all(), whole_since) {
+            caught_up_since = match (self.leader_if_all_caught_up(), caught_up_since) {
                 (Some(leader), Some((before, since))) if leader == before => {
                     if since.elapsed() >= STABLE_PERIOD {
                         return Some(leader);
                     }
-                    whole_since
+                    caught_up_since
                 }
                 (leader, _) => leader.map(|leader| (leader, Instant::now())),
             };
@@ -316,7 +316,7 @@ impl Quorum {
 
     /// Returns whether voter `id` is within [`LAG_MAX`] records of the end of the log.
     pub(crate) fn has_caught_up(&self, id: i32) -> bool {
-        let Some(response) = self.newest_answer() else {
+        let Some(response) = self.describe_latest_epoch() else {
             return false;
         };
         let ends = response.current_voters.iter();
@@ -326,19 +326,19 @@ impl Quorum {
             .is_some_and(|(own, end)| end - own.log_end_offset.0 <= LAG_MAX)
     }
 
-    fn newest_answer(&self) -> Option<DescribeQuorumPartitionResponse> {
+    fn describe_latest_epoch(&self) -> Option<DescribeQuorumPartitionResponse> {
         let voters = self.voters();
         let responses = voters.ids().filter_map(|id| voters.describe(id));
         responses.max_by_key(|response| response.leader_epoch)
     }
 
-    fn leader_of_all(&self) -> Option<i32> {
-        let newest = self.newest_answer()?;
+    fn leader_if_all_caught_up(&self) -> Option<i32> {
+        let newest = self.describe_latest_epoch()?;
         let ends = newest.current_voters.iter();
         let ends: Vec<i64> = ends.map(|voter| voter.log_end_offset.0).collect();
         let end = ends.iter().max()?;
-        let is_whole = ends.iter().all(|one| *one >= 0 && end - one <= LAG_MAX);
-        is_whole.then_some(newest.leader_id)
+        let are_caught_up = ends.iter().all(|one| *one >= 0 && end - one <= LAG_MAX);
+        are_caught_up.then_some(newest.leader_id)
     }
 
     pub(crate) fn signal(&mut self, id: i32, signal: Signal) -> Outcome<()> {
@@ -349,7 +349,7 @@ impl Quorum {
     /// Starts a leadership transfer to the next voter, without waiting for it to finish.
     pub(crate) fn start_transfer(&mut self, leader: i32) -> Outcome<()> {
         let successor = leader % i32::from(VOTERS) + 1;
-        self.order = Some(Process::spawn(&mut self.voters().transfer(successor))?);
+        self.transfer = Some(Process::spawn(&mut self.voters().transfer(successor))?);
         Ok(())
     }
 
@@ -359,7 +359,7 @@ impl Quorum {
         output_of(&mut self.voters().client(&command)).map(drop)
     }
 
-    pub(crate) fn switch_conditions_on(&self) -> Outcome<()> {
+    pub(crate) fn enable_conditions(&self) -> Outcome<()> {
         self.wait_until_stable()?;
         self.change(&["policy", "--set", "conditions=on"])
     }
@@ -407,8 +407,8 @@ impl Quorum {
     /// Recovers from the last fault. Waits for a pending leadership transfer, or else heals the
     /// network and resumes or restarts voter `id`.
     pub(crate) fn repair(&mut self, id: i32) -> Outcome<()> {
-        if let Some(mut order) = self.order.take() {
-            return match order.wait()? {
+        if let Some(mut transfer) = self.transfer.take() {
+            return match transfer.wait()? {
                 status if status.success() => Ok(()),
                 status => Err(format!("quorate quorum transfer ended with {status}").into()),
             };
@@ -417,16 +417,20 @@ impl Quorum {
             self.voters().network().heal();
         }
         self.voters().signal(id, Signal::CONT)?;
-        if self.is_ending(id)? {
+        if self.wait_for_exit(id)? {
             self.run(id)?;
         }
         Ok(())
     }
 
     /// Waits a limited time for voter `id` to exit, and returns whether it did.
-    fn is_ending(&mut self, id: i32) -> io::Result<bool> {
-        let is_told = std::mem::take(&mut self.expects_exit);
-        let limit = if is_told { ENDS_WITHIN } else { STABLE_PERIOD };
+    fn wait_for_exit(&mut self, id: i32) -> io::Result<bool> {
+        let expects_exit = std::mem::take(&mut self.expects_exit);
+        let limit = if expects_exit {
+            EXIT_TIMEOUT
+        } else {
+            STABLE_PERIOD
+        };
         let status = poll_until(limit, || self.voters_mut().ended(id).transpose());
         Ok(status.transpose()?.is_some())
     }

@@ -12,7 +12,7 @@ fn bench(arguments: &str) -> Value {
 }
 
 #[test]
-fn commit_takes_no_more_calls_and_allocations() {
+fn a_commit_stays_within_its_budget_of_system_calls_and_allocations() {
     let rows = bench("costs --seconds 3 --set controller.quorum.fetch.timeout.ms=2000");
     // The limits allow a fraction for timers and periodic requests between nodes.
     for (role, calls) in [(0, 5.7), (1, 3.7)] {

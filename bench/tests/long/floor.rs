@@ -31,17 +31,17 @@ fn assert_measured(method: &str) {
 }
 
 #[test]
-fn blocking_members_commit() {
+fn the_floor_commits_with_blocking_system_calls() {
     assert_measured("blocking, sleep, cpu of client any");
 }
 
 #[test]
-fn members_on_rings_commit() {
+fn the_floor_commits_with_io_uring() {
     assert_measured("ring, sleep, cpu of client any");
 }
 
 #[test]
-fn directory_that_is_not_there_is_an_error() {
+fn a_missing_directory_is_an_error() {
     let output = floor(&["--dir", "/nowhere", "--method", "any"]);
     assert_eq!(output.status.code(), Some(1));
     assert!(String::from_utf8_lossy(&output.stderr).contains("/nowhere: No such file"));

@@ -88,7 +88,7 @@ async fn put(url: &str, key: &'static str) -> Option<Client> {
 }
 
 #[test]
-fn a_given_store_keeps_its_keys_and_is_refused_if_some_have_the_prefix() {
+fn an_existing_store_keeps_its_keys_and_is_refused_if_the_prefix_is_in_use() {
     let dir = new_dir();
     let mut cluster: Cluster = Cluster::temporary(dir.path(), "member-", None).unwrap();
     let url = format!("http://127.0.0.1:{}", cluster.base_port());

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::process::Command;
 
 #[test]
-fn commit_needs_no_io_uring_and_leaves_the_quorum_of_the_variable_alone() {
+fn commit_runs_without_io_uring_and_ignores_the_bootstrap_server_variable() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let named = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = named.local_addr().unwrap().to_string();
@@ -30,7 +30,7 @@ fn commit_needs_no_io_uring_and_leaves_the_quorum_of_the_variable_alone() {
 }
 
 #[test]
-fn echo_answers_everybody() {
+fn the_echo_server_responds_to_one_and_to_many_clients() {
     let rows = bench(&["echo", "--clients", "1,40", "--seconds", "0.2"]);
     assert!(rows[0]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
     assert!(rows[1]["commits_per_s"].as_f64().unwrap() > 0.0, "{rows}");
@@ -53,7 +53,7 @@ fn commit_measures_both_calls_of_the_client_library() {
 }
 
 #[test]
-fn comparison_has_a_row_for_each_cell_and_contestant() {
+fn compare_prints_a_row_for_each_load_and_system() {
     let cells = [
         "--in-flight",
         "1,16",
@@ -125,7 +125,7 @@ fn a_soak_run_counts_each_due_commit_in_its_interval() {
 }
 
 #[test]
-fn each_loop_of_a_layout_is_found_among_the_threads() {
+fn loops_reports_cpu_time_for_each_thread_of_each_layout() {
     let rows = bench(&["loops", "--seconds=0.1"]);
     for (index, expected) in [
         (0, [true, false, false]),

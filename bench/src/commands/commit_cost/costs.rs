@@ -61,7 +61,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -90,7 +90,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let settings = &[&SLOW_SETTINGS.map(str::to_owned)[..], &arguments.set].concat();
     let setup = Setup {
         settings,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     };
     let mut rows = count(&setup, arguments)?;
     if valgrind_version() >= Some((3, 27)) {

@@ -26,7 +26,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3.0, value_parser = parse_seconds)]
     seconds: f64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -53,7 +53,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let settings = &Vec::from_iter(settings.iter().map(ToString::to_string));
         let setup = Setup {
             settings,
-            ..arguments.home.setup()
+            ..arguments.voters.setup()
         };
         let quorum = start_with_defaults(&setup, Duration::ZERO, None)?;
         let servers = quorum.servers();

@@ -22,7 +22,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3.0)]
     seconds: f64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -53,7 +53,7 @@ type Stages = BTreeMap<String, Histogram>;
 
 /// Measures each number of clients and prints the stages.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let quorum = Quorum::start(&arguments.home.setup())?;
+    let quorum = Quorum::start(&arguments.voters.setup())?;
     let leading = quorum.wait_until_quiet()?;
     let leader = quorum.leader()?;
     let mut rows = Vec::new();
@@ -174,7 +174,7 @@ mod tests {
         quorate_commit_stage_seconds_count{stage=\"write\"} 110\n";
 
     #[test]
-    fn a_run_is_what_it_adds() {
+    fn stage_times_are_the_difference_of_the_metrics_before_and_after_a_run() {
         let read = |text| {
             let mut stages = Stages::new();
             parse(text, &mut stages);

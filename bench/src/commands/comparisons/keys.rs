@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -61,7 +61,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.rounds == 0 || duration.is_zero() {
         return Err("--rounds and --seconds must be above 0".into());
     }
-    let setup = arguments.home.setup();
+    let setup = arguments.voters.setup();
     eprintln!("starting etcd, NATS and two quorums");
     let subjects = start(&arguments.peers_dir, &setup.unpinned())?;
     let results = take_turns(&subjects, arguments.rounds, Order::Rotated, |subject| {
@@ -107,7 +107,7 @@ fn start(peers: &Path, setup: &Setup<'_>) -> Outcome<[Subject<'static>; 8]> {
     let off = Rc::new(Quorum::start(setup)?);
     off.wait_until_quiet()?;
     let on = Rc::new(Quorum::start(setup)?);
-    on.switch_conditions_on()?;
+    on.enable_conditions()?;
     on.wait_until_quiet()?;
     let grpc = |call| move |servers: &[String], plan: &Plan| etcd_keys::run(servers, call, plan);
     let library = |call| {

@@ -37,7 +37,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -51,7 +51,7 @@ struct Library {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let (setup, own) = (arguments.home.setup(), std::env::current_exe()?);
+    let (setup, own) = (arguments.voters.setup(), std::env::current_exe()?);
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
         let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;

@@ -14,13 +14,13 @@ use crate::measure::latency::HistogramLog;
 use crate::measure::sweep::summary::{Load, Summary};
 use crate::measure::sweep::{Method, Subject, Sweep};
 use crate::measure::{Outcome, output, table};
-use crate::systems::disks::Choice;
+use crate::systems::disks::VolumeArguments;
 use crate::systems::site::Site;
 use std::path::PathBuf;
 use systems::{Running, Sources, System};
 
 #[derive(clap::Args)]
-#[command(mut_group("Choice", |group| group.requires("on_volumes")))]
+#[command(mut_group("VolumeArguments", |group| group.requires("on_volumes")))]
 pub(crate) struct Arguments {
     /// Systems to start
     #[arg(long, value_delimiter = ',', default_value = "floor,quorate,aeron")]
@@ -53,7 +53,7 @@ pub(crate) struct Arguments {
     #[arg(long)]
     on_volumes: bool,
     #[command(flatten)]
-    volumes: Choice,
+    volumes: VolumeArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,

@@ -6,7 +6,7 @@
 use crate::clients::{Batching, FIVE_BATCHES, TOPIC, grpc, leader, librdkafka, load, nats};
 use crate::measure::sweep::Subject;
 use crate::measure::{Latencies, Outcome, Plan, names, output};
-use crate::systems::disks::{Choice, Volumes};
+use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, bandwidth};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
@@ -41,7 +41,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1000, value_name = "MICROSECONDS")]
     round_trip_us: u64,
     #[command(flatten)]
-    volumes: Choice,
+    volumes: VolumeArguments,
     /// Additional setting for Quorate's voters. Can be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     set: Vec<String>,
@@ -49,7 +49,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "target/peers")]
     peers_dir: PathBuf,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -127,7 +127,7 @@ pub(crate) struct Row {
 
 /// Measures all systems and prints the figures.
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let dir = arguments.home.setup().parent;
+    let dir = arguments.voters.setup().parent;
     let seconds = f64::from(arguments.seconds);
     let mut rows = Vec::new();
     for &system in &arguments.systems {
@@ -195,8 +195,8 @@ fn start(system: System, arguments: &Arguments, site: Site) -> Outcome<Subject<'
 }
 
 fn run_floor(site: &Site, plan: &Plan) -> Outcome<Latencies> {
-    if plan.is_lone() {
-        return floor::measure_at(site, plan.duration.as_secs_f64());
+    if plan.has_one_client() {
+        return floor::measure_blocking(site, plan.duration.as_secs_f64());
     }
     let in_group = plan.clients / FLOOR_GROUPS;
     let grouped = Plan {
@@ -230,7 +230,7 @@ fn start_quorate(arguments: &Arguments, site: &Site) -> Outcome<Subject<'static>
         volumes: &site.volumes,
         is_relayed,
         is_unpinned: true,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
     if is_relayed {
         quorum.delay(site.delay);

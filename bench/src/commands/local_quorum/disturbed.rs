@@ -28,7 +28,7 @@ const MISSED_BYTES: u64 = 512_000_000;
 
 /// The size of the log that a joining voter has to fetch.
 const JOINED_BYTES: u64 = 1_000_000_000;
-const JOINS_WITHIN: Duration = Duration::from_secs(120);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The number of keys in the compacted log. Each has a 1 KB value.
 const STATE_KEYS: u64 = 200_000;
@@ -68,7 +68,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 50, value_name = "MB_PER_S")]
     reader_rate: u64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -126,7 +126,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         let figures = match by {
             Disturbance::Nothing => undisturbed(arguments)?,
             Disturbance::Roll => rolls(arguments)?,
-            Disturbance::Reader => beside_reader(arguments)?,
+            Disturbance::Reader => with_reader(arguments)?,
             Disturbance::CatchUp => catch_up(arguments)?,
             Disturbance::Join => join(arguments)?,
             Disturbance::Snapshot => snapshots(arguments)?,
@@ -161,7 +161,7 @@ fn undisturbed(arguments: &Arguments) -> Outcome<Figures> {
 fn start(arguments: &Arguments, settings: &[String]) -> Outcome<Quorum> {
     Quorum::start(&Setup {
         settings,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })
 }
 
@@ -179,7 +179,7 @@ fn rolls(arguments: &Arguments) -> Outcome<Figures> {
         });
         let rolls: Vec<Instant> = rolls.collect();
         count += rolls.len();
-        rounds.add_parted(&commits, |commit| {
+        rounds.add_partitioned(&commits, |commit| {
             let last = rolls.iter().filter(|roll| **roll <= commit.start).max()?;
             match commit.start - *last {
                 since if since < ROLL => Some(true),
@@ -191,7 +191,7 @@ fn rolls(arguments: &Arguments) -> Outcome<Figures> {
     Ok(rounds.figures(Disturbance::Roll, count))
 }
 
-fn beside_reader(arguments: &Arguments) -> Outcome<Figures> {
+fn with_reader(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[])?;
     let (leader, servers) = (quorum.leader()?, quorum.servers());
     reader::fill(&servers, TOPIC, FILL_BYTES, USUAL_BATCH)?;
@@ -240,7 +240,7 @@ fn join(arguments: &Arguments) -> Outcome<Figures> {
     for _ in 0..arguments.rounds {
         let mut quorum = Quorum::start(&Setup {
             has_spare_node: true,
-            ..arguments.home.setup()
+            ..arguments.voters.setup()
         })?;
         quorum.wait_until_quiet()?;
         quorum.change(&["upgrade"])?;
@@ -260,7 +260,7 @@ fn join(arguments: &Arguments) -> Outcome<Figures> {
 fn start_compacted(arguments: &Arguments) -> Outcome<Quorum> {
     let quorum = Quorum::start(&Setup {
         has_spare_node: true,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
     quorum.wait_until_quiet()?;
     quorum.change(&["upgrade"])?;
@@ -270,7 +270,7 @@ fn start_compacted(arguments: &Arguments) -> Outcome<Quorum> {
     Ok(quorum)
 }
 
-fn makes_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
+fn is_making_snapshot(quorum: &Quorum, id: i32) -> Outcome<bool> {
     Ok(quorum
         .metrics(id)?
         .contains("\nquorate_snapshot_making_percent "))
@@ -281,7 +281,7 @@ fn wait_for_snapshots(quorum: &Quorum) -> Outcome<()> {
     // Sleep first, because voters check only four times a second whether a snapshot is due.
     loop {
         thread::sleep(Duration::from_millis(500));
-        let making = (1..=3).map(|id| makes_snapshot(quorum, id));
+        let making = (1..=3).map(|id| is_making_snapshot(quorum, id));
         let making: Result<Vec<bool>, _> = making.collect();
         if !making?.contains(&true) {
             quorum.wait_until_quiet()?;
@@ -303,12 +303,12 @@ fn snapshots(arguments: &Arguments) -> Outcome<Figures> {
         // Overwriting half of the keys triggers a snapshot, which must outlast the measurement.
         let leading = quorum.wait_until_quiet()?;
         let mut first = 0;
-        while !makes_snapshot(&quorum, leading)? {
+        while !is_making_snapshot(&quorum, leading)? {
             reader::fill_keys(&quorum.servers(), TOPIC, first..first + STEP_KEYS)?;
             first = (first + STEP_KEYS) % STATE_KEYS;
         }
         let disturbed = load::run(&leader, &plan)?;
-        if !makes_snapshot(&quorum, leading)? {
+        if !is_making_snapshot(&quorum, leading)? {
             return Err(
                 "the snapshot was there before the commits were. Use less --seconds".into(),
             );
@@ -348,7 +348,7 @@ fn load_snapshot(arguments: &Arguments) -> Outcome<Figures> {
 
 /// Adds the spare node as a voter, and returns the latencies of the commits made in the meantime.
 fn load_until_added(quorum: &Quorum, leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
-    let (mut disturbed, end) = (Latencies::new(), Instant::now() + JOINS_WITHIN);
+    let (mut disturbed, end) = (Latencies::new(), Instant::now() + JOIN_TIMEOUT);
     thread::scope(|scope| -> Outcome<()> {
         let added = scope.spawn(|| {
             quorum
@@ -372,15 +372,17 @@ fn commits_until_caught_up(
 ) -> Outcome<Vec<Commit>> {
     let end = Instant::now() + plan.warm_up + plan.duration;
     thread::scope(|scope| {
-        let whole = scope.spawn(|| {
+        let caught_up = scope.spawn(|| {
             while Instant::now() < end && !quorum.has_caught_up(follower) {
                 thread::sleep(PAUSE);
             }
             Instant::now()
         });
         let mut commits = load::commits(leader, plan)?;
-        let whole = whole.join().map_err(|_| "watching the follower panicked")?;
-        commits.retain(|commit| commit.start < whole);
+        let caught_up = caught_up
+            .join()
+            .map_err(|_| "watching the follower panicked")?;
+        commits.retain(|commit| commit.start < caught_up);
         match commits.is_empty() {
             true => Err("the follower caught up before anything was measured".into()),
             false => Ok(commits),
@@ -391,7 +393,11 @@ fn commits_until_caught_up(
 impl Rounds {
     /// Adds a round by splitting `commits` into disturbed and undisturbed ones. Commits for which
     /// `is_disturbed` returns `None` are ignored.
-    fn add_parted(&mut self, commits: &[Commit], is_disturbed: impl Fn(&Commit) -> Option<bool>) {
+    fn add_partitioned(
+        &mut self,
+        commits: &[Commit],
+        is_disturbed: impl Fn(&Commit) -> Option<bool>,
+    ) {
         let mut round = [Latencies::new(), Latencies::new()];
         for commit in commits {
             if let Some(disturbed) = is_disturbed(commit) {

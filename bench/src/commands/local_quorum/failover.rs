@@ -40,7 +40,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "KEY=VALUE")]
     client_set: Vec<String>,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Keep the data and logs of the voters
     #[arg(long)]
     keep: bool,
@@ -106,13 +106,13 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
         let mut quorum = Quorum::start(&Setup {
             is_relayed: fault == Fault::Partition,
             is_kept: arguments.keep,
-            ..arguments.home.setup()
+            ..arguments.voters.setup()
         })?;
         let leader = quorum.wait_until_quiet()?;
         let latency = match arguments.client {
-            Caller::Each => at_each_voter(&mut quorum, leader, fault),
-            Caller::Quorate => by_client(own_client(&quorum)?, &mut quorum, leader, fault),
-            Caller::Librdkafka => by_client(
+            Caller::Each => time_with_bare_connections(&mut quorum, leader, fault),
+            Caller::Quorate => time_with_client(own_client(&quorum)?, &mut quorum, leader, fault),
+            Caller::Librdkafka => time_with_client(
                 librdkafka::producer(&quorum.servers(), &arguments.client_set)?,
                 &mut quorum,
                 leader,
@@ -128,7 +128,7 @@ fn measure(arguments: &Arguments, fault: Fault) -> Outcome<Latencies> {
     Ok(latencies)
 }
 
-fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Instant> {
+fn inject_fault(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Instant> {
     let start = Instant::now();
     match fault {
         Fault::Kill => quorum.signal(leader, Signal::KILL)?,
@@ -140,10 +140,10 @@ fn cause(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Instant> {
     Ok(start)
 }
 
-fn at_each_voter(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Duration> {
+fn time_with_bare_connections(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Duration> {
     let mut writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
     writers.wait_for_commit_of(leader)?;
-    let mut start = cause(quorum, leader, fault)?;
+    let mut start = inject_fault(quorum, leader, fault)?;
     let change = writers.next_change_from(leader, start)?;
     if fault == Fault::Transfer {
         start = change.last_before;
@@ -152,7 +152,7 @@ fn at_each_voter(quorum: &mut Quorum, leader: i32, fault: Fault) -> Outcome<Dura
     Ok(change.at - start)
 }
 
-fn by_client(
+fn time_with_client(
     mut commit: CommitOne,
     quorum: &mut Quorum,
     leader: i32,
@@ -162,7 +162,7 @@ fn by_client(
         return Err("this --client needs --fault with kill, stop or partition".into());
     }
     (0..100).try_for_each(|_| commit())?;
-    let start = cause(quorum, leader, fault)?;
+    let start = inject_fault(quorum, leader, fault)?;
     // Let the fault take effect, so that the old leader cannot commit the record.
     std::thread::sleep(Duration::from_millis(5));
     commit()?;

@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // As in production, the thread that reads may use another CPU than the raft thread.
     let quorum = Quorum::start(&Setup {
         is_unpinned: true,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
     quorum.wait_until_stable()?;
     let bytes = arguments.megabytes * 1_000_000;
@@ -101,7 +101,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 }
                 None => floor(&files, disk / 2.0),
             };
-            let (speed, quiet, beside) = beside_commits(&leader, read)?;
+            let (speed, quiet, beside) = read_during_commits(&leader, read)?;
             let [p50, p98, p99] =
                 [0.5, 0.98, 0.99].map(|share| beside.quantile_us(share) / quiet.quantile_us(share));
             let [quiet, beside] = [quiet, beside].map(|latencies| latencies.quantile_us(0.99));
@@ -145,7 +145,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 
 /// Runs `read` concurrently with commits. Returns its speed, the commit latencies before and after
 /// it, and the latencies during it.
-fn beside_commits(
+fn read_during_commits(
     leader: &Leader,
     read: impl FnOnce() -> io::Result<f64> + Send,
 ) -> Outcome<(f64, Latencies, Latencies)> {

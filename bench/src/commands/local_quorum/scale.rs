@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -103,7 +103,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
-    let (mut setup, mut settings) = (arguments.home.setup(), Vec::new());
+    let (mut setup, mut settings) = (arguments.voters.setup(), Vec::new());
     let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {
         Work::Connections | Work::Consumers => {

@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 2.0)]
     seconds: f64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -83,7 +83,7 @@ type Measure = fn(&Leader, f64) -> Outcome<f64>;
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let quorum = Quorum::start(&Setup {
         is_encrypted: true,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
     quorum.wait_until_quiet()?;
     let measures: [(&str, Measure); 3] = [

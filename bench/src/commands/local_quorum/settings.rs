@@ -18,7 +18,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 /// The limit on commits in flight when probing peak throughput or running an open loop.
-const MANY: usize = 1024;
+const IN_FLIGHT_MAX: usize = 1024;
 
 const DEFAULTS: &str = "defaults";
 const BEFORE: &str = "before";
@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 5)]
     rounds: usize,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -133,7 +133,7 @@ impl Trial {
     fn start(arguments: &Arguments, setting: &str, is_relayed: bool) -> Outcome<Trial> {
         let settings = setting.split(',').filter(|one| one.contains('='));
         let settings: Vec<String> = settings.map(str::to_owned).collect();
-        let setup = arguments.home.setup();
+        let setup = arguments.voters.setup();
         let before = arguments.before.as_deref().filter(|_| setting == BEFORE);
         let quorum = Quorum::start(&Setup {
             program: before.or(setup.program),
@@ -178,13 +178,14 @@ fn measure(
     if !arguments.load.is_empty() {
         let mut most = f64::INFINITY;
         for trial in trials {
-            most = most.min(trial.run(&plan(MANY, None))?.count() as f64 / arguments.seconds);
+            most =
+                most.min(trial.run(&plan(IN_FLIGHT_MAX, None))?.count() as f64 / arguments.seconds);
         }
         plans.extend(
             arguments
                 .load
                 .iter()
-                .map(|part| plan(MANY, Some((most * part).round()))),
+                .map(|part| plan(IN_FLIGHT_MAX, Some((most * part).round()))),
         );
     }
     for plan in &plans {

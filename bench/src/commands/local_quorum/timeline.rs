@@ -24,7 +24,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 6.0)]
     seconds: f64,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON object with every commit
     #[arg(long)]
     json: bool,
@@ -55,7 +55,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let settings = [SETTING.to_owned()];
     let mut quorum = Quorum::start(&Setup {
         settings: &settings,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
     let leader = quorum.wait_until_stable()?;
     let writers = Writers::start(&quorum.addresses(), RECORD_BYTES)?;
@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_leaders_first_commit_counts_from_the_last_of_the_old_one() {
+    fn latency_across_a_leader_change_counts_from_the_last_commit_of_the_old_leader() {
         let zero = Instant::now();
         let commit = |voter, base_offset, start_ms, at_ms| Commit {
             voter,

@@ -158,7 +158,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         )
     };
     if !arguments.bootstrap_server.is_empty() {
-        return existing::guard(arguments, &plans, measure);
+        return existing::run_guarded(arguments, &plans, measure);
     }
     if let Ok(named) = std::env::var("QUORATE_BOOTSTRAP_SERVER")
         && !named.is_empty()

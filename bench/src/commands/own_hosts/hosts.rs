@@ -133,7 +133,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut session = Session {
         arguments,
         fleet: &fleet,
-        survey: Survey::confirmed(|| fleet.survey(names.clone()))?,
+        survey: Survey::measure_with_retries(|| fleet.survey(names.clone()))?,
         conclusions: Vec::new(),
         page: Page::new(),
     };
@@ -216,7 +216,7 @@ impl Session<'_> {
         let quorum = fleet.start_quorum(0, None)?;
         let subjects = [
             Subject::new(FLOOR, |plan| fleet.run_floor("blocking", plan))
-                .variant("(blocking)", Plan::is_lone),
+                .variant("(blocking)", Plan::has_one_client),
             Subject::new(FLOOR, |plan| fleet.run_floor("ring", plan)).variant("(ring)", |_| true),
             Subject::new(QUORATE, |plan| quorum.run(plan)),
         ];

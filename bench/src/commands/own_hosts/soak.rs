@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "FILE")]
     histograms: Option<PathBuf>,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -56,7 +56,7 @@ pub(crate) struct Interval {
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     // Fail now, and not after the run.
     let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    let setup = arguments.home.setup();
+    let setup = arguments.voters.setup();
     let quorum = start_with_defaults(&setup, Duration::ZERO, Some(arguments.retention))?;
     let plan = Plan {
         connections: 1,
@@ -99,7 +99,7 @@ fn observe(
     intervals: Receiver<Latencies>,
     mut histograms: HistogramLog,
 ) -> Outcome<Vec<Interval>> {
-    let data_dirs = [0, 1, 2].map(|index| arguments.home.setup().data_dir(quorum, index));
+    let data_dirs = [0, 1, 2].map(|index| arguments.voters.setup().data_dir(quorum, index));
     let mut rows = Vec::new();
     for (number, latencies) in (1..).zip(intervals) {
         histograms.add("soak", length, &latencies)?;

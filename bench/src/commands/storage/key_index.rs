@@ -5,7 +5,7 @@ use crate::clients::key_calls::connect;
 use crate::commands::local_quorum::reading::evict_from_cache;
 use crate::measure::meter::number_after;
 use crate::measure::statistics::median;
-use crate::measure::tasks::{all, block_on};
+use crate::measure::tasks::{block_on, join_all};
 use crate::measure::{Latencies, Outcome, output};
 use crate::systems::Cluster;
 use crate::systems::quorate::{Quorum, QuorumArguments, Setup};
@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -66,9 +66,9 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let mut quorum = Quorum::start(&Setup {
         voters: 1,
         is_unpinned: true,
-        ..arguments.home.setup()
+        ..arguments.voters.setup()
     })?;
-    quorum.switch_conditions_on()?;
+    quorum.enable_conditions()?;
     let (mut rows, mut filled) = (Vec::new(), 0);
     for &keys in &arguments.keys {
         eprintln!("filling the log to {keys} keys");
@@ -110,7 +110,7 @@ async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
             Ok(())
         }
     });
-    all(writers).await.map(drop)
+    join_all(writers).await.map(drop)
 }
 
 fn measure(quorum: &mut Quorum, keys: usize, rounds: usize) -> Outcome<Row> {

@@ -95,7 +95,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if let Some(cpu) = arguments.cpu {
         pin_to_cpu(cpu)?;
     }
-    let scratch = Scratch::below(&arguments.dir)?;
+    let scratch = Scratch::create_in(&arguments.dir)?;
     let mut rows = Vec::new();
     let shapes = shape::all()
         .into_iter()
@@ -155,7 +155,7 @@ fn print(report: &Report) {
 struct Scratch(PathBuf);
 
 impl Scratch {
-    fn below(dir: &Path) -> Outcome<Self> {
+    fn create_in(dir: &Path) -> Outcome<Self> {
         let path = dir.join(format!("quorate-bench-log-{}.tmp", std::process::id()));
         fs::create_dir(&path).map_err(|error| format!("{}: {error}", path.display()))?;
         Ok(Self(path))

@@ -109,7 +109,7 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
         memory_bytes = memory_bytes.max(memory("VmHWM:")?.saturating_sub(before));
         snapshot_bytes = made.bytes;
         fs::remove_file(made.path(dir))?;
-        let plain = write_plainly(&dir.join("plain"), made.bytes)?;
+        let plain = time_sequential_write(&dir.join("plain"), made.bytes)?;
         times.push(took);
         disks.push(made.bytes as f64 / MB / plain);
         ratios.push(plain / took);
@@ -154,7 +154,7 @@ fn write(config: &LogConfig, keys: u64, value_bytes: usize) -> Outcome<()> {
 
 /// Writes `bytes` bytes sequentially and fsyncs them, as a snapshot does. Returns the elapsed
 /// seconds.
-fn write_plainly(path: &Path, bytes: u64) -> Outcome<f64> {
+fn time_sequential_write(path: &Path, bytes: u64) -> Outcome<f64> {
     let block = vec![b'p'; WRITE_BYTES];
     let started = Instant::now();
     let mut file = File::create(path)?;

@@ -21,7 +21,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 3)]
     rounds: usize,
     #[command(flatten)]
-    home: QuorumArguments,
+    voters: QuorumArguments,
     /// Print one JSON array
     #[arg(long)]
     json: bool,
@@ -38,12 +38,12 @@ pub(crate) struct Row {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let setup = arguments.home.setup();
+    let setup = arguments.voters.setup();
     let mut voter = Voters::of(1);
     if let Some(program) = setup.program {
         voter = voter.program(program);
     }
-    let directory = tempfile_in(setup.parent)?;
+    let directory = create_scratch_dir(setup.parent)?;
     let mut voter = voter.directory(&directory).start()?;
     let servers = [voter.address(1)];
     let (mut rows, mut filled) = (Vec::new(), 0);
@@ -82,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 /// Creates a directory under `parent` that is unique to this process.
-fn tempfile_in(parent: &std::path::Path) -> Outcome<std::path::PathBuf> {
+fn create_scratch_dir(parent: &std::path::Path) -> Outcome<std::path::PathBuf> {
     let name = format!("quorate-bench-start-{}", std::process::id());
     let directory = std::path::absolute(parent)?.join(name);
     fs::create_dir_all(&directory)?;

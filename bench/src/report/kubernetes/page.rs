@@ -2,7 +2,9 @@
 
 use super::parts::{Part, SYSTEMS};
 use crate::commands::comparisons::kubernetes::arguments::{ETCD_SETTINGS, System};
-use crate::commands::comparisons::kubernetes::figures::{DISK_RATIO, Figures, LATE_MS, shown};
+use crate::commands::comparisons::kubernetes::figures::{
+    DISK_RATIO, Figures, LATE_MS, format_figure,
+};
 use crate::commands::comparisons::kubernetes::model::{KEY_BYTES, Kind, Load, Model};
 use crate::measure::plot::{self, Labels};
 use crate::measure::{Outcome, table};
@@ -24,7 +26,7 @@ pub(super) fn write(report: &Report<'_>, parts: &Parts, origins: &[Origin]) -> O
     let quick =
         "**This is a quick report with tiny stores. It only shows that each part runs.**\n\n";
     let sections = [
-        ("{quick}", report.either("", quick).to_owned()),
+        ("{quick}", report.full_or_quick("", quick).to_owned()),
         ("{held}", held(report, parts)),
         ("{largest}", largest(parts)),
         ("{steps}", steps(report, parts)?),
@@ -79,15 +81,15 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
                     true => "**yes**".to_owned(),
                     false => format!("no ({})", shortfall(run)),
                 },
-                shown(run.seconds),
+                format_figure(run.seconds),
                 run.compacts.to_string(),
-                shown(run.writes_per_s),
-                shown(run.write_p99_ms),
-                shown(run.watch_p99_ms),
-                shown(run.memory_mib),
+                format_figure(run.writes_per_s),
+                format_figure(run.write_p99_ms),
+                format_figure(run.watch_p99_ms),
+                format_figure(run.memory_mib),
                 run.snapshot_cycles
-                    .map_or(shown(None), |count| count.to_string()),
-                shown(run.disk_ratio),
+                    .map_or(format_figure(None), |count| count.to_string()),
+                format_figure(run.disk_ratio),
             ]);
         }
         let course = Part::Hold.name_with(system);
@@ -115,7 +117,8 @@ fn largest(parts: &Parts) -> String {
     ]);
     for (part, system, steps) in searches(parts) {
         let best = steps.iter().rfind(|step| step.holds());
-        let of_best = |figure: fn(&Figures) -> Option<f64>| shown(best.and_then(|b| figure(b)));
+        let of_best =
+            |figure: fn(&Figures) -> Option<f64>| format_figure(best.and_then(|b| figure(b)));
         text += &table::line(&[
             part.title().to_owned(),
             system.name().to_owned(),
@@ -145,12 +148,12 @@ fn shortfall(run: &Figures) -> String {
     let reason = match &run.failure {
         Some(failure) => failure.replace('|', "/"),
         None if run.abandoned > 0 => format!("{} calls failed", run.abandoned),
-        None => format!("p99 {} ms", shown(run.write_p99_ms)),
+        None => format!("p99 {} ms", format_figure(run.write_p99_ms)),
     };
     match run.is_generator_late() {
         true => format!(
             "{reason}; **the generator was {} ms late**",
-            shown(run.late_p99_ms)
+            format_figure(run.late_p99_ms)
         ),
         false => reason,
     }

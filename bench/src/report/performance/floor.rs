@@ -36,7 +36,7 @@ impl Row {
 
 /// Finds the fastest configurations, then measures them in alternation with real commits.
 pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
-    let line = format!("floor --seconds {}", report.either("0.25", "0.1"));
+    let line = format!("floor --seconds {}", report.full_or_quick("0.25", "0.1"));
     let all: floor::Report = report.measure_with(&line, &[])?;
     let mut rows = Vec::from_iter(all.tried.iter().map(|way| Row::of("tried", way)));
     let sleeping = all
@@ -45,8 +45,8 @@ pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
         .filter(|way| way.method.contains(", sleep"))
         .min_by(|a, b| a.p50_us.total_cmp(&b.p50_us))
         .ok_or("no method of the floor sleeps")?;
-    let seconds = report.either("1", "0.5");
-    for _ in 0..report.either("7", "2").parse()? {
+    let seconds = report.full_or_quick("1", "0.5");
+    for _ in 0..report.full_or_quick("7", "2").parse()? {
         for (what, way) in [(SLEEPING, sleeping), (FASTEST, &all.best)] {
             let method = format!("--method={}", way.method);
             let figures = report.measure_with(&format!("floor --seconds {seconds}"), &[method])?;

@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cell_with_a_faster_system_is_listed() {
+    fn each_percentile_at_which_a_rival_beats_quorate_is_listed() {
         let row = |name: &str, load, p50_us, p99_us| Row {
             name: name.to_owned(),
             kind: "closed".to_owned(),

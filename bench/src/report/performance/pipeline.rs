@@ -20,8 +20,8 @@ const OTHERS: [(&str, &str); 3] = [
 ];
 
 pub(super) fn measure(report: &Report<'_>) -> Outcome<()> {
-    let delays = report.either("0.1,0.5,2.5,10", "0.5");
-    let rounds = report.either("5", "1");
+    let delays = report.full_or_quick("0.1,0.5,2.5,10", "0.5");
+    let rounds = report.full_or_quick("5", "1");
     let loads = "--clients 1 --load 0.02,0.1,0.3,0.6 --seconds 0.4";
     let line = format!("settings {loads} --delay-ms {delays} --rounds {rounds}");
     Part::Pipeline.record_settings(report, &line, &OTHERS.map(|(setting, _)| setting))

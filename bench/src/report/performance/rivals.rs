@@ -49,7 +49,7 @@ fn arguments(part: Part) -> &'static str {
 }
 
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
-    let quick = report.either(
+    let quick = report.full_or_quick(
         "",
         "--rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
     );
@@ -83,7 +83,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
     let (logs, stores) = (Summary(&logs), Summary(&stores));
     let log_losses = logs.losses(QUORATE, &[AERON, NATS, KAFKA]);
     let store_losses = stores.losses(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
-    let quick = report.either(
+    let quick = report.full_or_quick(
         "",
         "**This is a quick report. It only shows that each part runs.**\n\n",
     );

@@ -45,7 +45,10 @@ pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     } else {
         "--systems=floor,quorate,etcd,nats,kafka,kafka-unflushed --loads=lone,small,large,batched"
     };
-    let line = format!("volumes {choice} --seconds {}", report.either("10", "1"));
+    let line = format!(
+        "volumes {choice} --seconds {}",
+        report.full_or_quick("10", "1")
+    );
     part.record::<Row>(report, &line, &flags)
 }
 

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_two_of_three_commit() {
+    fn a_frame_commits_once_any_two_members_have_flushed_it() {
         let mut quorum = Quorum::new(3);
         quorum.on_flushed(2, 5);
         assert_eq!(quorum.committed(), 0);

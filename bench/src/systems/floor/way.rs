@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ways_differ_and_use_only_processors_that_are_there() {
+    fn configurations_are_distinct_and_use_only_available_cpus() {
         let two = all(2);
         assert_eq!(two.len(), 32);
         assert!((0..two.len()).all(|index| !two[..index].contains(&two[index])));

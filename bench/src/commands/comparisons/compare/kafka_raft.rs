@@ -143,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_figures_count() {
+    fn only_the_last_statistics_line_of_the_server_is_parsed() {
         let output = "Throughput (bytes/second): 100.00, Latency (ms): 9.0 p75 9.0 p99 9.0 p999\n\
                     Throughput (bytes/second): 51200.00, Latency (ms): 2.0 p75 15.0 p99 58.0 p999";
         let stats = ReportedStats {

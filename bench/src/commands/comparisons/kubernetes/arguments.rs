@@ -1,7 +1,7 @@
 //! The command line of `quorate-bench kubernetes`.
 
 use super::model::Model;
-use crate::systems::disks::Choice;
+use crate::systems::disks::VolumeArguments;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::value_parser;
 use std::path::PathBuf;
@@ -67,15 +67,15 @@ pub(crate) struct Arguments {
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten, next_help_heading = "A running store")]
-    pub(crate) given: Given,
+    pub(crate) given: EndpointArguments,
     #[command(flatten, next_help_heading = "The model")]
     pub(crate) model: Model,
     #[command(flatten, next_help_heading = "Members that the command starts")]
-    pub(crate) own: Own,
+    pub(crate) own: ClusterArguments,
 }
 
 #[derive(clap::Args)]
-pub(crate) struct Given {
+pub(crate) struct EndpointArguments {
     /// Client URLs of a running store. The run compacts the history of ALL its keys
     #[arg(long, value_delimiter = ',', value_name = "URL,..")]
     #[arg(conflicts_with_all = ["system", "program", "members", "on_volumes", "member_flag"])]
@@ -96,7 +96,7 @@ pub(crate) struct Given {
 
 /// Makes `flag` require `--on-volumes` if it configures the volumes, because it would otherwise
 /// have no effect.
-fn needing_volumes(flag: clap::Arg) -> clap::Arg {
+fn require_on_volumes(flag: clap::Arg) -> clap::Arg {
     match flag.get_id().as_str() {
         "round_trip_us" | "volume" | "request_us" | "flush_us" | "requests_per_s" | "mb_per_s" => {
             flag.requires("on_volumes")
@@ -106,8 +106,8 @@ fn needing_volumes(flag: clap::Arg) -> clap::Arg {
 }
 
 #[derive(clap::Args)]
-#[command(mut_args(needing_volumes))]
-pub(crate) struct Own {
+#[command(mut_args(require_on_volumes))]
+pub(crate) struct ClusterArguments {
     /// The server to start
     #[arg(long, default_value = "quorate-etcd")]
     pub(crate) system: System,
@@ -134,5 +134,5 @@ pub(crate) struct Own {
     #[arg(long, default_value_t = 1000, value_name = "MICROSECONDS")]
     pub(crate) round_trip_us: u64,
     #[command(flatten)]
-    pub(crate) volumes: Choice,
+    pub(crate) volumes: VolumeArguments,
 }

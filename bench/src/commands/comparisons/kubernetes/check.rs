@@ -33,9 +33,9 @@ pub(super) enum Fault {
 
 /// The events of one watch with their times of arrival, across all its streams.
 #[derive(Default)]
-pub(super) struct Seen(pub(super) Vec<(Change, Duration)>);
+pub(super) struct ReceivedEvents(pub(super) Vec<(Change, Duration)>);
 
-impl Seen {
+impl ReceivedEvents {
     pub(super) fn last_revision(&self) -> i64 {
         self.0.last().map_or(0, |(change, _)| change.revision)
     }
@@ -83,7 +83,7 @@ mod tests {
 
     /// Checks `events` against acknowledged writes at revisions 2, 3 and 5.
     fn check(events: &[Change]) -> Result<(), Fault> {
-        let seen = Seen(events.iter().map(|one| (*one, Duration::ZERO)).collect());
+        let seen = ReceivedEvents(events.iter().map(|one| (*one, Duration::ZERO)).collect());
         seen.check_order()?;
         let mut writes = [2, 3, 5].into_iter().map(put);
         writes.try_for_each(|write| seen.arrival(write).map(drop))
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_that_expire_in_one_revision_pass() {
+    fn events_of_several_keys_that_expire_in_one_revision_are_accepted() {
         let [one, two] = [b"a", b"b"].map(|key| Change::new(4, key, true));
         assert_eq!(check(&[put(2), put(3), one, two, put(5)]), Ok(()));
     }

@@ -67,7 +67,7 @@ pub(crate) struct Figures {
 
 /// Formats a number with one decimal place if it is below 100, and with none otherwise. `None`
 /// becomes "-".
-pub(crate) fn shown(figure: Option<f64>) -> String {
+pub(crate) fn format_figure(figure: Option<f64>) -> String {
     match figure {
         None => "-".to_owned(),
         Some(figure) if figure < 100.0 => format!("{figure:.1}"),
@@ -88,11 +88,11 @@ impl Figures {
     /// Returns the results as pairs of a label and a formatted value.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
         let all = |figures: &[Option<f64>]| match figures.iter().all(Option::is_none) {
-            true => shown(None),
-            false => Vec::from_iter(figures.iter().copied().map(shown)).join(" / "),
+            true => format_figure(None),
+            false => Vec::from_iter(figures.iter().copied().map(format_figure)).join(" / "),
         };
         let counts = |one: u64, other: u64| match self.writes {
-            0 => shown(None),
+            0 => format_figure(None),
             _ => format!("{one} / {other}"),
         };
         vec![
@@ -100,7 +100,7 @@ impl Figures {
                 "live objects: MB / s to load",
                 all(&[self.live_mb, self.load_s]),
             ),
-            ("writes a second", shown(self.writes_per_s)),
+            ("writes a second", format_figure(self.writes_per_s)),
             (
                 "writes: p50 / p99 / max ms",
                 all(&[self.write_p50_ms, self.write_p99_ms, self.write_max_ms]),
@@ -109,7 +109,7 @@ impl Figures {
                 "writes, with faults: p99 / max ms",
                 all(&[self.write_p99_all_ms, self.write_max_all_ms]),
             ),
-            ("reads: p99 ms", shown(self.read_p99_ms)),
+            ("reads: p99 ms", format_figure(self.read_p99_ms)),
             (
                 "watch delay: p50 / p99 / max ms",
                 all(&[self.watch_p50_ms, self.watch_p99_ms, self.watch_max_ms]),
@@ -118,8 +118,11 @@ impl Figures {
                 "watch delay, with faults: p99 / max ms",
                 all(&[self.watch_p99_all_ms, self.watch_max_all_ms]),
             ),
-            ("longest pause: ms", shown(self.pause_ms)),
-            ("longest pause, with faults: ms", shown(self.pause_all_ms)),
+            ("longest pause: ms", format_figure(self.pause_ms)),
+            (
+                "longest pause, with faults: ms",
+                format_figure(self.pause_all_ms),
+            ),
             (
                 "failed attempts / abandoned calls",
                 counts(self.errors, self.abandoned),
@@ -128,14 +131,14 @@ impl Figures {
                 "checked events / resumed watches",
                 counts(self.events, self.resumed_watches),
             ),
-            ("full list: s", shown(self.list_s)),
+            ("full list: s", format_figure(self.list_s)),
             ("backup: s / MB", all(&[self.backup_s, self.backup_mb])),
-            ("replacing a member: s", shown(self.replace_s)),
+            ("replacing a member: s", format_figure(self.replace_s)),
             (
                 "peak memory of a member / without files: MiB",
                 all(&[self.memory_mib, self.anonymous_mib]),
             ),
-            (DISK_RATIO, shown(self.disk_ratio)),
+            (DISK_RATIO, format_figure(self.disk_ratio)),
             (
                 "generator: p99 ms late / % of a CPU",
                 all(&[self.late_p99_ms, self.generator_cpu_percent]),
@@ -146,7 +149,7 @@ impl Figures {
     pub(crate) fn text(&self) -> String {
         let mut text = format!("{}, {} nodes:", self.system, self.nodes);
         for (name, figure) in self.lines() {
-            if figure != shown(None) {
+            if figure != format_figure(None) {
                 text += &format!("\n  {name:46}{figure}");
             }
         }

@@ -33,7 +33,10 @@ pub(super) struct Endpoints {
 }
 
 /// Connects to `url` and requests the member's status, to verify that it responds.
-pub(super) async fn greet(url: &str, tls: &Files) -> Result<(Client, StatusResponse)> {
+pub(super) async fn connect_with_status(
+    url: &str,
+    tls: &Files,
+) -> Result<(Client, StatusResponse)> {
     let greeting = timeout(GREETING_LIMIT, async {
         let client = Client::connect(url, tls).await?;
         let status = client.call("Maintenance/Status", &Empty {}).await?;
@@ -72,7 +75,7 @@ impl Endpoints {
     /// Returns the index of the leader's endpoint, if there is a leader.
     pub(super) async fn leader(&self) -> Option<usize> {
         for (index, url) in self.urls.iter().enumerate() {
-            if let Ok((_, status)) = greet(url, &self.tls).await
+            if let Ok((_, status)) = connect_with_status(url, &self.tls).await
                 && status.leader != 0
                 && status.leader == member_id(&status)
             {
@@ -110,13 +113,13 @@ impl Link {
         }
         let Endpoints { urls, tls } = &self.endpoints;
         let index = self.next.replace(self.next.get() + 1) % urls.len();
-        let (client, _) = greet(&urls[index], tls).await?;
+        let (client, _) = connect_with_status(&urls[index], tls).await?;
         Ok(Rc::clone(current.insert(Rc::new(client))))
     }
 
     /// Drops the connection after a failed call, unless `error` is a regular response from the
     /// server.
-    pub(super) async fn note(&self, client: &Rc<Client>, error: &Error) {
+    pub(super) async fn disconnect_if_broken(&self, client: &Rc<Client>, error: &Error) {
         if !error.text.starts_with("etcdserver: ") {
             let mut current = self.client.lock().await;
             current.take_if(|current| Rc::ptr_eq(current, client));
@@ -128,7 +131,7 @@ impl Link {
         let response = timeout(self.attempt_limit, client.call(method, request)).await;
         let response = response.unwrap_or_else(|_| Err(Error::new(UNAVAILABLE, "no response")));
         if let Err(error) = &response {
-            self.note(&client, error).await;
+            self.disconnect_if_broken(&client, error).await;
         }
         response
     }

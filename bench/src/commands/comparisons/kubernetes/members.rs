@@ -1,7 +1,7 @@
 //! Starts, monitors, kills and replaces the members of a cluster that the benchmark runs itself.
 
-use super::arguments::{ETCD_SETTINGS, Own, System};
-use super::link::{Endpoints, greet, member_id};
+use super::arguments::{ClusterArguments, ETCD_SETTINGS, System};
+use super::link::{Endpoints, connect_with_status, member_id};
 use crate::clients::grpc;
 use crate::measure::Outcome;
 use crate::measure::meter::{Meter, number_after, wait_until_idle};
@@ -48,7 +48,7 @@ struct MemberId {
 }
 
 /// The member that the run kills.
-pub(super) struct Lost {
+pub(super) struct KilledMember {
     member: Member,
     id: u64,
 }
@@ -67,7 +67,7 @@ pub(super) struct Members {
 }
 
 impl Members {
-    pub(super) fn start(own: &Own, quota_bytes: u64) -> Outcome<Self> {
+    pub(super) fn start(own: &ClusterArguments, quota_bytes: u64) -> Outcome<Self> {
         let program = match &own.program {
             Some(path) => path
                 .canonicalize()
@@ -141,7 +141,7 @@ impl Members {
     }
 
     /// Retries `step` until it succeeds. Only the run's overall time limit bounds the wait.
-    async fn until<T>(&self, step: impl AsyncFn() -> Outcome<T>) -> T {
+    async fn retry<T>(&self, step: impl AsyncFn() -> Outcome<T>) -> T {
         loop {
             match timeout(ATTEMPT_LIMIT, step()).await {
                 Ok(Ok(result)) => {
@@ -158,7 +158,7 @@ impl Members {
     /// Returns the ID of `member`, or an error if it is still a learner or cannot serve a
     /// linearizable read.
     async fn voter_id(&self, member: Member) -> Outcome<u64> {
-        let (client, status) = greet(&member.address(), &Files::default()).await?;
+        let (client, status) = connect_with_status(&member.address(), &Files::default()).await?;
         if status.is_learner {
             return Err(format!("{} is still a learner", member.name()).into());
         }
@@ -172,7 +172,7 @@ impl Members {
 
     pub(super) async fn wait_until_ready(&self) {
         for member in self.running() {
-            self.until(async || self.voter_id(member).await).await;
+            self.retry(async || self.voter_id(member).await).await;
         }
     }
 
@@ -217,7 +217,7 @@ impl Members {
     /// Returns the largest resident and anonymous memory sizes among the members, in MiB.
     ///
     /// Fails if a member has exited, or if the machine is running out of memory or disk space.
-    pub(super) fn inspect(&self) -> Outcome<[f64; 2]> {
+    pub(super) fn check_resources(&self) -> Outcome<[f64; 2]> {
         let (processes, mut largest) = (self.processes.borrow(), [0.0_f64; 2]);
         let ids = processes.process_ids();
         for member in self.running() {
@@ -246,17 +246,17 @@ impl Members {
     }
 
     /// Waits for a leader and returns it as the member to kill.
-    pub(super) async fn leader(&self) -> Lost {
-        self.until(async || {
+    pub(super) async fn leader(&self) -> KilledMember {
+        self.retry(async || {
             let index = self.endpoints().leader().await.ok_or("no member leads")?;
             let member = self.running()[index];
             let id = self.voter_id(member).await?;
-            Ok(Lost { member, id })
+            Ok(KilledMember { member, id })
         })
         .await
     }
 
-    pub(super) fn kill(&self, lost: &Lost) -> Outcome<()> {
+    pub(super) fn kill(&self, lost: &KilledMember) -> Outcome<()> {
         let number = lost.member.number;
         self.running.borrow_mut().retain(|one| one.number != number);
         let processes = self.processes.borrow();
@@ -264,14 +264,14 @@ impl Members {
     }
 
     /// Deletes the killed member's data, to free its volume for the replacement.
-    pub(super) async fn erase(&self, lost: &Lost) -> Outcome<()> {
+    pub(super) async fn delete_data(&self, lost: &KilledMember) -> Outcome<()> {
         let dir = self.data_dir(lost.member);
         Ok(tokio::task::spawn_blocking(|| fs::remove_dir_all(dir)).await??)
     }
 
     /// Replaces the killed member with an empty one, and waits until the new member is a voter and
     /// serves reads.
-    pub(super) async fn replace(&self, lost: &Lost) -> Outcome<()> {
+    pub(super) async fn replace(&self, lost: &KilledMember) -> Outcome<()> {
         let number = self.processes.borrow().process_ids().len() as u16;
         let new = self.plan(number, lost.member.volume)?;
         let all = [self.running(), vec![new]].concat();
@@ -279,17 +279,17 @@ impl Members {
             System::Etcd => {
                 let survivor = all[0].address();
                 let id = self
-                    .until(async || swap(&survivor, lost.id, new).await)
+                    .retry(async || replace_with_learner(&survivor, lost.id, new).await)
                     .await;
                 self.launch(new, &all, "existing")?;
-                self.until(async || promote(&survivor, id).await).await;
+                self.retry(async || promote(&survivor, id).await).await;
             }
             System::QuorateEtcd => {
                 self.launch(new, &all, "existing")?;
-                self.until(async || self.reassign(&all).await).await;
+                self.retry(async || self.reassign(&all).await).await;
             }
         }
-        self.until(async || self.voter_id(new).await).await;
+        self.retry(async || self.voter_id(new).await).await;
         Ok(())
     }
 
@@ -313,7 +313,7 @@ impl Members {
 
 /// Removes the etcd member `old`, adds `new` as a learner, and returns the learner's ID. Safe to
 /// retry.
-async fn swap(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
+async fn replace_with_learner(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
     let (connection, peer_urls) = (grpc::connect(survivor).await?, vec![new.peer_url()]);
     loop {
         let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;

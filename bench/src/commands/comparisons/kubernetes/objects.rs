@@ -88,7 +88,7 @@ impl Objects {
         }
     }
 
-    pub(super) fn new_numbers(&self, kind: Kind, count: u64) -> Range<u64> {
+    pub(super) fn allocate_numbers(&self, kind: Kind, count: u64) -> Range<u64> {
         let next = &self.numbers[kind as usize];
         let first = next.replace(next.get() + count);
         first..first + count
@@ -113,7 +113,7 @@ impl Objects {
                 Kind::Pod => self.pods.borrow().len() as u64,
                 _ => self.numbers[kind as usize].get(),
             };
-            let numbers = self.new_numbers(kind, load.count(kind).saturating_sub(present));
+            let numbers = self.allocate_numbers(kind, load.count(kind).saturating_sub(present));
             if let Some(revisions) = self.revisions.borrow_mut().get_mut(kind as usize) {
                 revisions.resize(numbers.end as usize, 0);
             }

@@ -2,7 +2,7 @@
 //!
 //! All times are relative to the start of the run.
 
-use super::check::{Change, Seen};
+use super::check::{Change, ReceivedEvents};
 use super::figures::Figures;
 use super::model::Kind;
 use crate::measure::Latencies;
@@ -27,7 +27,7 @@ impl Span {
 pub(super) struct Watch {
     pub(super) server: usize,
     pub(super) kind: Kind,
-    pub(super) seen: Seen,
+    pub(super) seen: ReceivedEvents,
 }
 
 #[derive(Default)]
@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_without_a_due_write_is_no_pause() {
+    fn idle_time_without_a_scheduled_write_does_not_count_as_a_pause() {
         let writes = [(1000, 1001), (5000, 5002), (5020, 5300), (5010, 5301)];
         let writes = writes.map(|(planned, done)| Span {
             planned: Duration::from_millis(planned),

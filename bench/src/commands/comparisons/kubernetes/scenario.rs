@@ -3,8 +3,8 @@
 
 use super::arguments::Arguments;
 use super::cycles::{Counts, Cycles};
-use super::figures::{Figures, GOAL_MS, shown};
-use super::link::{Endpoints, Link, greet};
+use super::figures::{Figures, GOAL_MS, format_figure};
+use super::link::{Endpoints, Link, connect_with_status};
 use super::members::Members;
 use super::model::{KEY_BYTES, Kind, Load};
 use super::objects::Objects;
@@ -104,7 +104,7 @@ pub(super) fn measure(arguments: &Arguments) -> Outcome<Vec<Figures>> {
 impl Scenario<'_> {
     async fn measure(&self, loads: &[Load], needed_bytes: f64) -> Outcome<Vec<Figures>> {
         if self.members.is_none() {
-            self.admit(needed_bytes).await?;
+            self.check_store_is_usable(needed_bytes).await?;
         }
         self.announce();
         let rows = match loads {
@@ -122,11 +122,11 @@ impl Scenario<'_> {
     }
 
     /// Refuses a store whose keys the run could overwrite, or whose quota it would fill.
-    async fn admit(&self, needed_bytes: f64) -> Outcome<()> {
+    async fn check_store_is_usable(&self, needed_bytes: f64) -> Outcome<()> {
         let (Endpoints { urls, tls }, prefix) = (&self.endpoints, &self.objects.prefix);
         for url in urls {
             let advice = "Check --endpoints and the TLS files";
-            let greeted = greet(url, tls).await;
+            let greeted = connect_with_status(url, tls).await;
             let (_, status) = greeted.map_err(|error| format!("{error}. {advice}"))?;
             // Before 3.6, etcd does not report its quota. Its default is 2 GiB.
             let quota = Some(status.db_size_quota).filter(|quota| *quota > 0);
@@ -231,7 +231,10 @@ impl Scenario<'_> {
             nodes: load.nodes,
             ..Figures::default()
         };
-        match self.bounded(None, self.prepare(load, &mut figures)).await {
+        match self
+            .run_within_limits(None, self.prepare(load, &mut figures))
+            .await
+        {
             Err(failure) => figures.failure = Some(failure),
             Ok(traffic) => {
                 let traffic = Rc::new(traffic);
@@ -278,7 +281,7 @@ impl Scenario<'_> {
             }
             Ok(())
         };
-        let ran = self.bounded(Some(traffic), phases).await;
+        let ran = self.run_within_limits(Some(traffic), phases).await;
         let end = traffic.now();
         figures.seconds = Some(end.as_secs_f64().round());
         traffic.is_stopped.set(true);
@@ -409,7 +412,7 @@ impl Scenario<'_> {
         traffic.record.borrow_mut().killed_at = Some(traffic.now());
         self.phase(traffic, "kill", async { members.kill(&lost) })
             .await?;
-        members.erase(&lost).await?;
+        members.delete_data(&lost).await?;
         ((), figures.replace_s) = self
             .phase(traffic, "new member", members.replace(&lost))
             .await?;
@@ -442,7 +445,7 @@ impl Scenario<'_> {
 
     /// Runs `work`, but aborts it at the time limit, on a member failure, or when resources run
     /// out.
-    async fn bounded<T>(
+    async fn run_within_limits<T>(
         &self,
         traffic: Option<&Traffic>,
         work: impl Future<Output = Outcome<T>>,
@@ -458,7 +461,11 @@ impl Scenario<'_> {
     async fn supervise(&self, traffic: Option<&Traffic>) -> Outcome<()> {
         let (mut shown_at, mut shown_writes) = (Instant::now(), 0);
         while Instant::now() < self.deadline {
-            let memory = self.members.as_ref().map(Members::inspect).transpose()?;
+            let memory = self
+                .members
+                .as_ref()
+                .map(Members::check_resources)
+                .transpose()?;
             if let Some(traffic) = traffic {
                 let sample = memory.map(|sizes| (traffic.now(), sizes));
                 traffic.record.borrow_mut().memory.extend(sample);
@@ -493,7 +500,7 @@ impl Scenario<'_> {
             "{:4} s: {} writes with a p99 of {} ms, {} calls wait, {} errors so far",
             traffic.now().as_secs(),
             new.len(),
-            shown(spread(new)[1]),
+            format_figure(spread(new)[1]),
             traffic.waiting.get(),
             traffic.errors()
         );

@@ -112,7 +112,11 @@ impl Traffic {
             if self.is_stopped.get() {
                 break;
             }
-            calls.spawn_local(Rc::clone(&self).act(Source::ALL[index], sent[index], planned));
+            calls.spawn_local(Rc::clone(&self).send_calls(
+                Source::ALL[index],
+                sent[index],
+                planned,
+            ));
             sent[index] += 1;
             while calls.try_join_next().is_some() {}
             // A generator that is late must still read its responses.
@@ -123,7 +127,7 @@ impl Traffic {
         while calls.join_next().await.is_some() {}
     }
 
-    async fn act(self: Rc<Self>, source: Source, turn: u64, planned: Duration) {
+    async fn send_calls(self: Rc<Self>, source: Source, turn: u64, planned: Duration) {
         let done = self.now();
         self.record.borrow_mut().starts.push(Span { planned, done });
         let server = &self.servers[turn as usize % self.servers.len()];
@@ -216,7 +220,7 @@ impl Traffic {
                 break;
             }
             if step == REMOVING_TXNS {
-                pod.number = self.objects.new_numbers(Kind::Pod, 1).start;
+                pod.number = self.objects.allocate_numbers(Kind::Pod, 1).start;
             }
             let put = self.objects.put(&self.load, Kind::Pod, pod.number, 0);
             let is_delete = step + 1 == REMOVING_TXNS;
@@ -242,7 +246,7 @@ impl Traffic {
             };
         }
         lease.room -= 1;
-        let number = self.objects.new_numbers(Kind::Event, 1).start;
+        let number = self.objects.allocate_numbers(Kind::Event, 1).start;
         let put = self.objects.put(&self.load, Kind::Event, number, lease.id);
         drop(lease);
         self.write(link, Kind::Event, &put, false, 0, planned).await
@@ -252,7 +256,7 @@ impl Traffic {
         let put = self
             .objects
             .put(&self.load, Kind::Pod, self.newest_pod(), 0);
-        let request = guarded(&put, false, STALE_REVISION);
+        let request = compare_and_swap(&put, false, STALE_REVISION);
         let response: TxnResponse = link.call("KV/Txn", &request).await?;
         Error::new(UNKNOWN, "a Txn with a stale revision has succeeded").unless(!response.succeeded)
     }
@@ -269,8 +273,9 @@ impl Traffic {
         planned: Duration,
     ) -> Result<i64> {
         let revision = loop {
-            let response: TxnResponse =
-                link.call("KV/Txn", &guarded(put, is_delete, known)).await?;
+            let response: TxnResponse = link
+                .call("KV/Txn", &compare_and_swap(put, is_delete, known))
+                .await?;
             if response.succeeded {
                 break Some(response.header.unwrap_or_default().revision);
             }
@@ -304,7 +309,7 @@ impl Traffic {
 
 /// Builds the compare-and-swap transaction that an API server sends. If the comparison fails, the
 /// transaction reads the key, except when creating it.
-fn guarded(put: &PutRequest, is_delete: bool, revision: i64) -> TxnRequest {
+fn compare_and_swap(put: &PutRequest, is_delete: bool, revision: i64) -> TxnRequest {
     let key = || put.key.clone();
     let delete = DeleteRequest {
         key: key(),

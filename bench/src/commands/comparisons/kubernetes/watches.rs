@@ -1,6 +1,6 @@
 //! The watches of the API servers. Each has its own stream, and resumes after its last event.
 
-use super::check::{Change, Seen};
+use super::check::{Change, ReceivedEvents};
 use super::link::end_of;
 use super::model::Kind;
 use super::record::Watch;
@@ -49,7 +49,10 @@ pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
             .into_iter()
             .chain((server == 0).then_some(Kind::Event))
         {
-            let (watches, seen) = (&mut traffic.record.borrow_mut().watches, Seen::default());
+            let (watches, seen) = (
+                &mut traffic.record.borrow_mut().watches,
+                ReceivedEvents::default(),
+            );
             follow(kind as usize, objects.prefix_of(kind), Some(watches.len()));
             watches.push(Watch { server, kind, seen });
         }
@@ -94,7 +97,7 @@ impl Watcher {
                 // Without events, the client's own timeout ends a healthy stream.
                 && !error.text.contains("no response")
             {
-                link.note(&client, &error).await;
+                link.disconnect_if_broken(&client, &error).await;
             }
             sleep(POLL).await;
         }

@@ -4,7 +4,7 @@ use crate::clients::{Batching, TOPIC, appender, grpc, librdkafka, load, nats};
 use crate::measure::meter::wait_until_idle;
 use crate::measure::sweep::Subject;
 use crate::measure::{Outcome, Plan, names};
-use crate::systems::disks::{Choice, Volumes};
+use crate::systems::disks::{VolumeArguments, Volumes};
 use crate::systems::floor::{self, Engine};
 use crate::systems::kafka::{self, FLUSHED, UNFLUSHED};
 use crate::systems::processes::Processes;
@@ -85,7 +85,7 @@ type Started = Outcome<(Rc<Processes>, Vec<Subject<'static>>)>;
 
 impl Running {
     /// Prepares three volumes for one system, and keeps them for as long as the systems run.
-    pub(super) fn add_volumes(&mut self, choice: &Choice, parent: &Path) -> Outcome<Site> {
+    pub(super) fn add_volumes(&mut self, choice: &VolumeArguments, parent: &Path) -> Outcome<Site> {
         std::fs::create_dir_all(parent)?;
         let volumes = Volumes::new(choice, parent)?;
         let site = volumes.site(parent, 0);
@@ -110,7 +110,8 @@ impl Running {
         let (nodes, subjects) = match system {
             System::Floor => {
                 let subjects = vec![
-                    floor::subject(Engine::Blocking, site).variant("(blocking)", Plan::is_lone),
+                    floor::subject(Engine::Blocking, site)
+                        .variant("(blocking)", Plan::has_one_client),
                     floor::subject(Engine::Ring, site).variant("(ring)", suits_one_connection),
                 ];
                 (Rc::new(Processes::new(&site.parent)?), subjects)
@@ -192,12 +193,12 @@ impl Running {
                 name,
             });
             let lone = nodes.subject(system, |servers, plan| load::run_on(servers, name, plan));
-            subjects.push(lone.variant("(generator)", Plan::is_lone));
+            subjects.push(lone.variant("(generator)", Plan::has_one_client));
             for (requests, variant) in [(1, "(one batch)"), (5, "(five batches)")] {
                 let subject = nodes.subject(system, move |servers, plan| {
                     librdkafka::run(servers, name, Batching::InFlight(requests), plan)
                 });
-                let suits = |plan: &Plan| !plan.is_lone() && suits_one_connection(plan);
+                let suits = |plan: &Plan| !plan.has_one_client() && suits_one_connection(plan);
                 subjects.push(subject.variant(variant, suits));
             }
         }
@@ -243,7 +244,7 @@ fn settling(subject: Subject<'static>, site: &Site) -> Subject<'static> {
     }
     let run = Box::new(move |plan: &Plan| {
         let latencies = (subject.run)(plan)?;
-        if !crate::measure::meter::all_run(&ids) {
+        if !crate::measure::meter::all_are_running(&ids) {
             return Err("a node has ended".into());
         }
         for dir in &dirs {

@@ -6,7 +6,7 @@
 
 use super::Arguments;
 use super::interruption::Interruption;
-use super::limits::Room;
+use super::limits::Headroom;
 use super::target::Target;
 use crate::clients::key_calls::client_key;
 use crate::clients::leader::Leader;
@@ -36,7 +36,7 @@ const DELETES_PER_BATCH: usize = 1000;
 pub(super) type Run<'a> = &'a dyn Fn(&Plan) -> Outcome<Latencies>;
 
 /// Checks and announces `plans`, and then calls `measure` with a function that runs one of them.
-pub(super) fn guard(
+pub(super) fn run_guarded(
     arguments: &Arguments,
     plans: &[Plan],
     measure: impl FnOnce(Run<'_>) -> Outcome<()>,
@@ -65,7 +65,7 @@ struct GuardedLoad {
     prefix: &'static str,
     /// The most that one commit adds to the log.
     record_bytes: f64,
-    room: Option<Room>,
+    headroom: Option<Headroom>,
     /// The commits that all measurements together may make.
     budget: Budget,
     has_begun: Cell<bool>,
@@ -78,7 +78,7 @@ impl GuardedLoad {
         let leader = target
             .find_leader()
             .map_err(|error| format!("{error}. Check also --topic and --command-config"))?;
-        let room = read_room(arguments, &leader)?;
+        let headroom = read_headroom(arguments, &leader)?;
         let run_id = UNIX_EPOCH.elapsed()?.as_micros();
         let prefix: &str = format!("quorate-bench/{run_id:x}/").leak();
         let batch = load::batch_with(Some(prefix.as_bytes()), arguments.record_size)?;
@@ -92,7 +92,7 @@ impl GuardedLoad {
             target,
             prefix,
             record_bytes: record_bytes as f64,
-            room,
+            headroom,
             budget: Budget::of(i64::MAX),
             has_begun: Cell::new(false),
         })
@@ -112,18 +112,18 @@ impl GuardedLoad {
 
     /// Fails once a size limit or a signal has ended the run.
     fn check_budget(&self) -> Result<(), String> {
-        if !self.budget.has_run_out() {
+        if !self.budget.is_exhausted() {
             return Ok(());
         }
-        let refusal = self.room.as_ref().map(Room::refusal);
+        let refusal = self.headroom.as_ref().map(Headroom::refusal);
         Err(refusal.unwrap_or_else(|| "the run was interrupted".to_owned()))
     }
 
     /// Prints how much `plans` will append, and sets their budget. Fails if they do not fit.
     fn announce(&self, plans: &[Plan]) -> Outcome<()> {
         let record_bytes = self.record_bytes;
-        let check = |records: f64| match &self.room {
-            Some(room) if records * record_bytes > room.bytes => Err(room.refusal()),
+        let check = |records: f64| match &self.headroom {
+            Some(headroom) if records * record_bytes > headroom.bytes => Err(headroom.refusal()),
             _ => Ok(()),
         };
         let outside_loops = plans.iter().map(|plan| plan.clients * RECORDS_OUTSIDE_LOOP);
@@ -158,9 +158,9 @@ impl GuardedLoad {
         if std::io::stderr().is_terminal() {
             std::thread::sleep(TIME_TO_READ);
         }
-        if let Some(room) = &self.room {
+        if let Some(headroom) = &self.headroom {
             self.budget
-                .lower_to((room.bytes / record_bytes - reserved) as i64);
+                .lower_to((headroom.bytes / record_bytes - reserved) as i64);
         }
         Ok(())
     }
@@ -197,11 +197,11 @@ impl GuardedLoad {
     }
 }
 
-fn read_room(arguments: &Arguments, leader: &Leader) -> Result<Option<Room>, String> {
+fn read_headroom(arguments: &Arguments, leader: &Leader) -> Result<Option<Headroom>, String> {
     if arguments.ignore_limits {
         return Ok(None);
     }
-    Room::read(leader).map_err(|error| {
+    Headroom::read(leader).map_err(|error| {
         format!(
             "cannot check that the run stays below retention.bytes and log.max.bytes: {}: {error}. \
              The check needs DESCRIBE_CONFIGS on the topic and the cluster, and DESCRIBE on the \

@@ -20,7 +20,7 @@ impl Interruption {
         thread::spawn(move || {
             for signal in &mut signals {
                 if first.set(signal).is_ok() {
-                    budget.use_up();
+                    budget.exhaust();
                     // Ctrl-C may also have ended the reader of a pipe.
                     let _ = writeln!(io::stderr(), "Stopping. Press Ctrl-C to skip the cleanup.");
                 } else if signal == SIGINT {

@@ -19,13 +19,13 @@ use std::io;
 const USABLE_SHARE: f64 = 0.9;
 
 /// The space below the lowest size limit of a log.
-pub(super) struct Room {
+pub(super) struct Headroom {
     pub(super) bytes: f64,
     /// The name of the limit, and what happens beyond it.
     limit: &'static str,
 }
 
-impl Room {
+impl Headroom {
     /// Asks the leader for its limits, and returns `None` if it reports none.
     pub(super) fn read(leader: &Leader) -> Outcome<Option<Self>> {
         let mut client = leader::connect(&leader.address, &leader.security)?;

@@ -1,6 +1,6 @@
 //! Tests of the load generator against a mock server.
 
-use super::limits::Room;
+use super::limits::Headroom;
 use crate::clients::leader::Leader;
 use crate::clients::load;
 use crate::clients::session::Topic;
@@ -112,7 +112,7 @@ fn error_of(response: Answer) -> String {
 }
 
 #[test]
-fn every_client_commits_again_and_again() {
+fn each_client_of_a_closed_loop_commits_repeatedly() {
     let leader = start_server(|n| (ErrorCode::NONE, Offset(n)));
     for clients in [1, 40] {
         let latencies = load::run(&leader, &plan(clients)).unwrap();
@@ -157,7 +157,7 @@ fn every_due_commit_is_counted_once_across_a_leader_change() {
 }
 
 #[test]
-fn offset_that_falls_ends_the_run() {
+fn a_decreasing_offset_on_one_connection_fails_the_run() {
     // With more clients, this could be the first offset of its connection.
     let leader = start_server(|n| (ErrorCode::NONE, Offset(if n == 5 { 3 } else { n })));
     let error = load::run(&leader, &plan(1)).err().unwrap().to_string();
@@ -165,7 +165,7 @@ fn offset_that_falls_ends_the_run() {
 }
 
 #[test]
-fn offset_given_twice_is_found() {
+fn an_offset_assigned_to_two_commits_fails_the_run() {
     // Every two consecutive commits get the same offset, usually on different connections.
     let error = error_of(|n| (ErrorCode::NONE, Offset(n / 2)));
     assert!(
@@ -183,7 +183,7 @@ fn stall(n: i64) -> (ErrorCode, Offset) {
 }
 
 #[test]
-fn open_loop_counts_what_a_stall_kept_from_being_asked() {
+fn an_open_loop_charges_a_stall_to_the_commits_that_could_not_be_sent() {
     let late = |rate| {
         let plan = Plan {
             rate,
@@ -225,20 +225,20 @@ fn a_closed_loop_ends_when_its_budget_runs_out() {
         ..plan(4)
     };
     assert_eq!(load::run(&leader, &plan).unwrap().count(), 10);
-    assert!(plan.budget.has_run_out());
+    assert!(plan.budget.is_exhausted());
 }
 
 #[test]
 fn server_of_the_first_release_is_measured_without_a_check_of_its_limits() {
     let leader = start_server(|count| (ErrorCode::NONE, Offset(count)));
-    assert!(Room::read(&leader).unwrap().is_none());
+    assert!(Headroom::read(&leader).unwrap().is_none());
 }
 
 #[test]
 fn open_loop_begins_no_commit_after_its_budget_is_used_up() {
     static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(i64::MAX));
     let leader = start_server(|count| {
-        BUDGET.use_up();
+        BUDGET.exhaust();
         // The first commit stays open, so that the other client has time to begin more.
         if count == 0 {
             thread::sleep(Duration::from_millis(100));

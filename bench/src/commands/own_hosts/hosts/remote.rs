@@ -187,7 +187,7 @@ impl Link {
         let stdin = process.stdin.take().expect("the input is piped");
         let stdout = process.stdout.take().expect("the output is piped");
         let ((input, queued), (responded, responses)) = (channel(), channel());
-        thread::spawn(move || feed(stdin, &queued));
+        thread::spawn(move || write_requests(stdin, &queued));
         thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n').map_while(Result::ok) {
                 if let Some((_, response)) = String::from_utf8_lossy(&line).split_once(MARKER) {
@@ -235,7 +235,7 @@ impl Link {
     }
 }
 
-fn feed(mut stdin: impl Write, queued: &Receiver<Input>) -> std::io::Result<()> {
+fn write_requests(mut stdin: impl Write, queued: &Receiver<Input>) -> std::io::Result<()> {
     let mut has_agent = false;
     loop {
         match queued.recv_timeout(HEARTBEAT_INTERVAL) {

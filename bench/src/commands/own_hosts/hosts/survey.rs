@@ -58,7 +58,9 @@ fn outliers(timings: [Timing; 3]) -> (f64, Vec<usize>) {
 impl Survey {
     /// Repeats `measure` while anything seems slow, and keeps the best timing of each disk and
     /// link, so that a brief stall blames no host.
-    pub(super) fn confirmed(mut measure: impl FnMut() -> Outcome<Self>) -> Outcome<Self> {
+    pub(super) fn measure_with_retries(
+        mut measure: impl FnMut() -> Outcome<Self>,
+    ) -> Outcome<Self> {
         let mut best = measure()?;
         for _ in 1..ATTEMPTS {
             if best.findings().is_empty() {
@@ -157,14 +159,14 @@ mod tests {
     }
 
     fn findings(fsyncs: [u32; 3], links: [u32; 3]) -> String {
-        let survey = Survey::confirmed(|| Ok(survey(fsyncs, links)));
+        let survey = Survey::measure_with_retries(|| Ok(survey(fsyncs, links)));
         survey.unwrap().findings().concat()
     }
 
     #[test]
     fn a_brief_stall_blames_no_host() {
         let mut fsyncs = [[400, 60_000, 400], [9000, 400, 400]].into_iter();
-        let survey = Survey::confirmed(|| Ok(survey(fsyncs.next().unwrap(), [90; 3])));
+        let survey = Survey::measure_with_retries(|| Ok(survey(fsyncs.next().unwrap(), [90; 3])));
         assert!(survey.unwrap().findings().is_empty());
     }
 

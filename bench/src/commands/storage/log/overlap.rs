@@ -40,11 +40,11 @@ pub(crate) fn measure(blocks: usize, groups: usize, dir: &Path) -> Outcome<Vec<O
     let sizes = [BLOCK, 16 * BLOCK, 256 * BLOCK];
     sizes
         .into_iter()
-        .map(|bytes| one_size(bytes, blocks, groups, dir))
+        .map(|bytes| measure_group_size(bytes, blocks, groups, dir))
         .collect()
 }
 
-fn one_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> Outcome<Overlap> {
+fn measure_group_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> Outcome<Overlap> {
     let mut disk = Disk::open(bytes, dir)?;
     let groups = groups.min((64 << 20) / bytes as usize).max(16);
     let (mut serial, mut overlapped) = (Way::default(), Way::default());

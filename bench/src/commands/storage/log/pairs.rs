@@ -1,7 +1,7 @@
 //! Compares the storage engine with the bare ring for one workload, in alternating blocks.
 
 use super::Arguments;
-use super::raw::Raw;
+use super::raw::BareLog;
 use super::shape::Shape;
 use crate::measure::machine::io_engine;
 use crate::measure::statistics::median;
@@ -43,14 +43,14 @@ pub(crate) struct Comparison {
 
 /// The timings collected for either the engine or the bare ring.
 #[derive(Default)]
-struct Side {
+struct Timings {
     all: Option<Latencies>,
     /// The median write group latency of each run.
     medians: Vec<Duration>,
     totals: Vec<Duration>,
 }
 
-impl Side {
+impl Timings {
     fn block(&mut self, mut times: Vec<Duration>, total: Duration) {
         let all = self.all.get_or_insert_with(Latencies::new);
         times.iter().for_each(|time| all.record(*time));
@@ -84,8 +84,8 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     let raw_bytes = config.segment_bytes.next_multiple_of(4096);
     let mut engine = LoneLog::open(config, io_engine(), arguments.flush_method)?;
     engine.prepare()?;
-    let mut raw = Raw::open(&dir.join("raw"), raw_bytes, 2 << 20, arguments.flush_method)?;
-    let (mut by_engine, mut by_raw) = (Side::default(), Side::default());
+    let mut raw = BareLog::open(&dir.join("raw"), raw_bytes, 2 << 20, arguments.flush_method)?;
+    let (mut by_engine, mut by_raw) = (Timings::default(), Timings::default());
     let mut enters = 0;
     for pair in 0..blocks {
         let before = engine.counters().enters;
@@ -197,7 +197,7 @@ fn engine_block(
 }
 
 fn raw_block(
-    raw: &mut Raw,
+    raw: &mut BareLog,
     bytes: u64,
     groups: usize,
     is_busy: bool,
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_interval_of_a_median_is_the_tables() {
+    fn the_confidence_interval_of_a_median_matches_the_statistical_table() {
         // Order statistics of the binomial with p = 1/2, from 0.
         assert_eq!(median_interval(30), (9, 21));
         assert_eq!(median_interval(100), (40, 60));

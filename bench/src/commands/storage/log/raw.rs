@@ -12,7 +12,7 @@ use std::sync::Arc;
 const BLOCK: u64 = 4096;
 
 /// A bare ring with a zero-filled file laid out like a segment. Writes wrap around at the end.
-pub(crate) struct Raw {
+pub(crate) struct BareLog {
     bare: BareRing,
     file: Arc<OwnedFd>,
     method: FlushMethod,
@@ -22,7 +22,7 @@ pub(crate) struct Raw {
     data_bytes: u64,
 }
 
-impl Raw {
+impl BareLog {
     pub(crate) fn open(
         path: &Path,
         file_bytes: u64,
