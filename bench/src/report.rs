@@ -125,9 +125,10 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 .map(|error| format!("{topic}: {error}")),
         );
     }
-    match failures.is_empty() {
-        true => Ok(()),
-        false => Err(failures.join("; ").into()),
+    if failures.is_empty() {
+        Ok(())
+    } else {
+        Err(failures.join("; ").into())
     }
 }
 
@@ -156,9 +157,10 @@ fn write(report: Report<'_>) -> Outcome<()> {
     };
     fs::write(&path, text)?;
     println!("{}", path.display());
-    match missed.is_empty() {
-        true => Ok(()),
-        false => Err(format!("these parts keep their old figures: {}", missed.join("; ")).into()),
+    if missed.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("these parts keep their old figures: {}", missed.join("; ")).into())
     }
 }
 
@@ -184,9 +186,10 @@ impl Report<'_> {
     }
 
     fn out(&self) -> &Path {
-        let default = match self.arguments.quick {
-            true => QUICK,
-            false => PUBLISHED,
+        let default = if self.arguments.quick {
+            QUICK
+        } else {
+            PUBLISHED
         };
         self.arguments.out.as_deref().unwrap_or(Path::new(default))
     }
@@ -203,10 +206,7 @@ impl Report<'_> {
 
     /// Returns `short` for a `--quick` report, and `long` otherwise.
     fn full_or_quick<'a>(&self, long: &'a str, short: &'a str) -> &'a str {
-        match self.arguments.quick {
-            true => short,
-            false => long,
-        }
+        if self.arguments.quick { short } else { long }
     }
 
     /// Runs a comparison with other systems, and keeps its output as the page's raw data.

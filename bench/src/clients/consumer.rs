@@ -95,7 +95,8 @@ impl Consumer {
             )));
         }
         let [.., a, b, c, d] = start;
-        let (bytes, mut read) = (u32::from_be_bytes([a, b, c, d]) as usize, 0);
+        let bytes = u32::from_be_bytes([a, b, c, d]) as usize;
+        let mut read = 0;
         while read < bytes {
             let mut header = [0; BATCH_HEADER_BYTES];
             self.stream.read_exact(&mut header)?;

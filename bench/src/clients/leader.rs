@@ -80,8 +80,10 @@ fn ask_all(
 ) -> Result<Leader, Vec<String>> {
     let (sender, responses) = std::sync::mpsc::channel();
     for server in servers {
-        let (server, topic) = (server.clone(), topic.to_owned());
-        let (sender, security) = (sender.clone(), security.clone());
+        let server = server.clone();
+        let topic = topic.to_owned();
+        let sender = sender.clone();
+        let security = security.clone();
         thread::spawn(move || {
             let leader = ask(&server, &topic, &security)
                 .and_then(|response| leader_of(&response, &topic, &security));
@@ -145,9 +147,10 @@ fn leader_of(
     let leader = leader.ok_or("no leader is known at the moment")?;
     Ok(Leader {
         id: leader.node_id,
-        address: match leader.host.contains(':') {
-            true => format!("[{}]:{}", leader.host, leader.port),
-            false => format!("{}:{}", leader.host, leader.port),
+        address: if leader.host.contains(':') {
+            format!("[{}]:{}", leader.host, leader.port)
+        } else {
+            format!("{}:{}", leader.host, leader.port)
         },
         topic: Topic {
             name: topic.to_owned(),

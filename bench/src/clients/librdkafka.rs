@@ -137,9 +137,10 @@ impl<'a> Load<'a> {
         let mut done = Vec::new();
         self.send(0)?;
         self.receive(RESPONSE_TIMEOUT, &mut done)?;
-        match done.is_empty() {
-            true => Err(format!("no response for {RESPONSE_TIMEOUT:?}").into()),
-            false => Ok(()),
+        if done.is_empty() {
+            Err(format!("no response for {RESPONSE_TIMEOUT:?}").into())
+        } else {
+            Ok(())
         }
     }
 }

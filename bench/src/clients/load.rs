@@ -227,12 +227,13 @@ impl<'a> Load<'a> {
         let mut last_completion = Instant::now();
         while !self.is_over() {
             let timeout = Some(self.begin_due()?.min(silence_max / 30));
-            let wait = match plan.spin.is_zero() {
-                true => Wait::Until { timeout },
-                false => Wait::Spin {
+            let wait = if plan.spin.is_zero() {
+                Wait::Until { timeout }
+            } else {
+                Wait::Spin {
                     for_: plan.spin,
                     timeout,
-                },
+                }
             };
             self.ring.turn(wait, &mut done)?;
             let now = Instant::now();
@@ -303,7 +304,8 @@ impl<'a> Load<'a> {
                 let connection = &mut self.connections[index];
                 connection.sent += result?;
                 if connection.sent < buf.len() {
-                    let (socket, from) = (&connection.socket, connection.sent);
+                    let socket = &connection.socket;
+                    let from = connection.sent;
                     self.ring.send(socket, buf, from, index as u64);
                     return Ok(());
                 }

@@ -154,7 +154,8 @@ pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
 }
 
 pub(crate) fn connect_to_leader(stream: &Stream, plan: &Plan) -> Outcome<Vec<Connection>> {
-    let (port, count) = (leader_port(stream)?, plan.clients.min(plan.connections));
+    let port = leader_port(stream)?;
+    let count = plan.clients.min(plan.connections);
     (0..count)
         .map(|_| Connection::open(port, TIMEOUT))
         .collect()

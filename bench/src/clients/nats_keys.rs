@@ -41,9 +41,10 @@ impl Messages for Updates {
     fn on_ack(&mut self, client: usize, text: &str) -> Outcome<()> {
         let Ack { seq } = serde_json::from_str(text)?;
         self.keys[client].swap(0, 1);
-        match std::mem::replace(&mut self.keys[client][1].1, seq) < seq {
-            true => Ok(()),
-            false => Err(format!("NATS did not store an update: {text}").into()),
+        if std::mem::replace(&mut self.keys[client][1].1, seq) < seq {
+            Ok(())
+        } else {
+            Err(format!("NATS did not store an update: {text}").into())
         }
     }
 }
@@ -69,8 +70,9 @@ pub(crate) fn run(plan: &Plan) -> Outcome<Latencies> {
     updates.keys[0][0].1 -= 1;
     updates.send(&mut connections[0], 0)?;
     let (_, text) = connections[0].wait_for_reply()?;
-    match text.contains("wrong last sequence: ") {
-        true => Ok(latencies),
-        false => Err(format!("{STALE_STORED}: {text}").into()),
+    if text.contains("wrong last sequence: ") {
+        Ok(latencies)
+    } else {
+        Err(format!("{STALE_STORED}: {text}").into())
     }
 }

@@ -86,8 +86,10 @@ impl Reader {
     pub(crate) fn start(servers: &[String], topic: &str, bytes_per_s: u64) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
         let bytes = Arc::new(AtomicU64::new(0));
-        let (servers, topic) = (servers.to_vec(), topic.to_owned());
-        let (stopped, read) = (Arc::clone(&stop), Arc::clone(&bytes));
+        let servers = servers.to_vec();
+        let topic = topic.to_owned();
+        let stopped = Arc::clone(&stop);
+        let read = Arc::clone(&bytes);
         let thread = thread::spawn(move || {
             client::run(read_until_stopped(
                 &servers,

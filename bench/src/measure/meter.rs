@@ -39,9 +39,10 @@ impl Meter {
     pub(crate) fn new(servers: Vec<u32>, directory: &Path) -> Outcome<Meter> {
         let device = PathBuf::from("/sys/dev/block").join(device_of(directory)?);
         // The kernel counts flushes only for the whole disk, not for a partition.
-        let disk = match device.join("partition").exists() {
-            true => device.join("../stat"),
-            false => device.join("stat"),
+        let disk = if device.join("partition").exists() {
+            device.join("../stat")
+        } else {
+            device.join("stat")
         };
         Ok(Meter { servers, disk })
     }

@@ -7,9 +7,10 @@ use std::fmt::Display;
 
 /// Prints a line to standard output, or to standard error in JSON mode.
 pub(crate) fn print_line(is_json: bool, words: impl Display) {
-    match is_json {
-        true => eprintln!("{words}"),
-        false => println!("{words}"),
+    if is_json {
+        eprintln!("{words}")
+    } else {
+        println!("{words}")
     }
 }
 

@@ -224,7 +224,8 @@ fn sheet_with_legend<'a>(
         &format!("{} {LOWER_IS_BETTER}", labels.caption),
     )?;
     let pens = pens::choose(series.iter().map(|(name, _)| &**name));
-    let (mut left, mut top) = (MARGIN, 52);
+    let mut left = MARGIN;
+    let mut top = 52;
     for ((name, _), pen) in series.iter().zip(&pens) {
         let width = 34 + text_width(name);
         if left + width > WIDTH {
@@ -273,10 +274,12 @@ fn on_screen<X: Ranged<ValueType = f64>>(
 }
 
 fn draw_line(area: &Area<'_>, pixels: &[(i32, i32)], pen: Pen) -> Outcome<()> {
-    let (screen, style) = (area.use_screen_coord(), pen.colour.stroke_width(2));
-    match pen.is_variant {
-        true => screen.draw(&DashedPathElement::new(pixels.to_vec(), 6, 4, style))?,
-        false => screen.draw(&PathElement::new(pixels, style))?,
+    let screen = area.use_screen_coord();
+    let style = pen.colour.stroke_width(2);
+    if pen.is_variant {
+        screen.draw(&DashedPathElement::new(pixels.to_vec(), 6, 4, style))?
+    } else {
+        screen.draw(&PathElement::new(pixels, style))?
     }
     Ok(())
 }
@@ -315,9 +318,10 @@ fn padded_range(values: impl Iterator<Item = f64>) -> Range<f64> {
         .fold((f64::MAX, 0.0), |(low, high): (f64, f64), value| {
             (low.min(value), high.max(value))
         });
-    match low <= high {
-        true => low / 1.3..high * 1.6,
-        false => 1.0..10.0,
+    if low <= high {
+        low / 1.3..high * 1.6
+    } else {
+        1.0..10.0
     }
 }
 

@@ -34,9 +34,10 @@ impl Spread {
         spread.map_or("-".to_owned(), |spread| {
             let [median, lowest, highest] =
                 [spread.median, spread.lowest, spread.highest].map(|value| rounded(value, 3));
-            match lowest == highest {
-                true => median,
-                false => format!("{median} ({lowest} to {highest})"),
+            if lowest == highest {
+                median
+            } else {
+                format!("{median} ({lowest} to {highest})")
             }
         })
     }

@@ -345,9 +345,12 @@ mod tests {
             seconds: 1.0,
             rates: vec![10, 20, 30],
         };
-        let failing = Subject::new("a", |plan| match plan.rate == Some(20.0) {
-            true => Err("no leader".into()),
-            false => (limited("a", 99.0).run)(plan),
+        let failing = Subject::new("a", |plan| {
+            if plan.rate == Some(20.0) {
+                Err("no leader".into())
+            } else {
+                (limited("a", 99.0).run)(plan)
+            }
         });
         let mut sweep = Sweep::new(&method);
         sweep.expects_overload = true;

@@ -89,7 +89,8 @@ pub(crate) fn compared(all: &Rounds, systems: &[&str]) -> String {
     let mut ratios = header(&[&[&*format!("{} relative to", systems[0])], &systems[1..]].concat());
     let mut figures = header(&[&["figure"], systems].concat());
     for ours in all.0.iter().filter(|series| series.system == systems[0]) {
-        let (mut relative, mut own) = (vec![ours.figure.clone()], vec![ours.figure.clone()]);
+        let mut relative = vec![ours.figure.clone()];
+        let mut own = vec![ours.figure.clone()];
         for rounds in systems.iter().map(|system| all.of(system, &ours.figure)) {
             let digits = usize::from(ours.rounds[0] < 30.0);
             relative.push(median_and_range(

@@ -28,10 +28,8 @@ const METHOD: &str = "\
   Range. Faults and starts have three rounds. The memory after the load is from a single load.\n";
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let (rounds, ms) = (
-        report.full_or_quick("5", "1"),
-        report.full_or_quick("600", "200"),
-    );
+    let rounds = report.full_or_quick("5", "1");
+    let ms = report.full_or_quick("600", "200");
 
     let keys = report.full_or_quick("100000,1000000", "10000");
     let figures = report.measure_rounds(&format!(

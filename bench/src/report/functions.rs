@@ -88,7 +88,8 @@ fn collect(dir: &Path, rows: &mut Vec<Row>) -> Outcome<()> {
 
 fn row(dir: &Path) -> Outcome<Row> {
     let read = |name| -> Outcome<Value> { Ok(serde_json::from_slice(&fs::read(dir.join(name))?)?) };
-    let (what, estimates) = (read("benchmark.json")?, read("estimates.json")?);
+    let what = read("benchmark.json")?;
+    let estimates = read("estimates.json")?;
     let median = &estimates["median"];
     let number = |value: &Value| value.as_f64().ok_or("a figure is missing");
     let throughput = ["Bytes", "Elements"].into_iter().find_map(|unit| {

@@ -62,10 +62,8 @@ pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
     let arguments = report.arguments;
     let program = arguments.quorate.iter();
     let program = Vec::from_iter(program.map(|path| format!("--quorate={path}")));
-    let (rounds, seconds) = (
-        report.full_or_quick("7", "1"),
-        report.full_or_quick("0.6", "0.3"),
-    );
+    let rounds = report.full_or_quick("7", "1");
+    let seconds = report.full_or_quick("0.6", "0.3");
     let line = format!("keys --rounds {rounds} --seconds {seconds}");
     let flags = [&program[..], &[report.peers_flag()]].concat();
     let calls: Vec<Row> = report.measure_with(&line, &flags)?;

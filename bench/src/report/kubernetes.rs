@@ -23,7 +23,8 @@ use std::time::{Duration, Instant};
 const PAUSE_BEFORE_RUN: Duration = Duration::from_secs(20);
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let (arguments, start) = (report.arguments, Instant::now());
+    let arguments = report.arguments;
+    let start = Instant::now();
     let origins_path = report.file_path("parts", "csv");
     let mut origins: Vec<Origin> = read_rows(&origins_path)?;
     let is_wanted = |part: &Part| {
@@ -94,9 +95,11 @@ fn measure(report: &Report<'_>, part: Part, system: System, more_flags: &str) ->
         std::thread::sleep(PAUSE_BEFORE_RUN);
     }
     let limit_seconds = part.seconds_max();
-    let (arguments, name) = (report.arguments, part.name_with(system));
+    let arguments = report.arguments;
+    let name = part.name_with(system);
     let run = || -> Outcome<Vec<Figures>> {
-        let (flags, own) = (part.flags(arguments.quick), part.flags_of(system));
+        let flags = part.flags(arguments.quick);
+        let own = part.flags_of(system);
         let words = format!(
             "kubernetes --system {} {flags}{own}{more_flags}",
             system.name()

@@ -30,10 +30,8 @@ const METHOD: &str = "\
 [bench/libraries](../bench/libraries) has the programs of both libraries.\n";
 
 pub(super) fn write(report: &Report<'_>) -> Outcome<String> {
-    let (rounds, ms) = (
-        report.full_or_quick("7", "1"),
-        report.full_or_quick("700", "200"),
-    );
+    let rounds = report.full_or_quick("7", "1");
+    let ms = report.full_or_quick("700", "200");
 
     let figures = report.measure_rounds(&format!("libraries --rounds {rounds} --millis {ms}"))?;
     let origin = Origin {

@@ -100,9 +100,10 @@ pub(super) fn paragraphs(origins: &[Origin]) -> String {
     let groups = sorted.chunk_by(|one, next| one.to_string() == next.to_string());
     let paragraphs = groups.map(|group| {
         let parts = Vec::from_iter(group.iter().map(|origin| origin.part.as_str()));
-        match group.len() == origins.len() {
-            true => group[0].to_string(),
-            false => format!("Parts {}: {}", parts.join(", "), group[0]),
+        if group.len() == origins.len() {
+            group[0].to_string()
+        } else {
+            format!("Parts {}: {}", parts.join(", "), group[0])
         }
     });
     Vec::from_iter(paragraphs).join("\n\n")

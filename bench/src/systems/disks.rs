@@ -70,7 +70,8 @@ pub(crate) struct Traffic {
 impl Volumes {
     /// Prepares the volumes that `choice` selects. Modelled volumes are mounted under `parent`.
     pub(crate) fn new(choice: &VolumeArguments, parent: &Path) -> Outcome<Self> {
-        let (mut roots, mut modelled) = (choice.volume.clone(), Vec::new());
+        let mut roots = choice.volume.clone();
+        let mut modelled = Vec::new();
         if roots.is_empty() {
             ModelDisk::check_machine().map_err(|lack| {
                 format!("a modelled volume {lack}. Or name real ones with --volume")

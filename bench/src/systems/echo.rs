@@ -32,9 +32,10 @@ impl Echo {
         BufReader::new(stdout).read_line(&mut address)?;
         let address = address.trim().to_owned();
         let echo = Echo { child, address };
-        match echo.address.is_empty() {
-            true => Err("the echo server did not start".into()),
-            false => Ok(echo),
+        if echo.address.is_empty() {
+            Err("the echo server did not start".into())
+        } else {
+            Ok(echo)
         }
     }
 

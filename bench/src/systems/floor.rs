@@ -136,7 +136,8 @@ fn start_members(way: &Way, site: &Site) -> Outcome<[Member; 3]> {
             &[],
         )
     };
-    let (first, second) = (follower(1)?, follower(2)?);
+    let first = follower(1)?;
+    let second = follower(2)?;
     let addresses = [
         site.peer_address(first.address.port())?,
         site.peer_address(second.address.port())?,

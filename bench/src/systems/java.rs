@@ -39,9 +39,10 @@ pub(crate) fn command(peers: &Path, system: &str, flags: &[&str], class: &str) -
 /// Polls until the nodes are ready. Returns `None` if that takes too long, or if one has ended.
 pub(crate) fn wait_for_start<T>(nodes: &Processes, poll: impl Fn() -> Option<T>) -> Option<T> {
     poll_with_pause(START_LIMIT, START_POLL, || {
-        match all_are_running(&nodes.process_ids()) {
-            true => poll().map(Some),
-            false => Some(None),
+        if all_are_running(&nodes.process_ids()) {
+            poll().map(Some)
+        } else {
+            Some(None)
         }
     })?
 }

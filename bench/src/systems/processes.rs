@@ -121,14 +121,15 @@ pub(crate) fn poll_with_pause<T>(
 /// instructions if it is missing.
 pub(crate) fn peer_file(peers: &Path, name: &str) -> Outcome<PathBuf> {
     let path = peers.join(name);
-    match path.exists() {
-        true => Ok(path.canonicalize()?),
-        false => Err(format!(
+    if path.exists() {
+        Ok(path.canonicalize()?)
+    } else {
+        Err(format!(
             "{} does not exist. Run `bench/peers/get {}` to get it (it needs Go, Maven \
              and Java)",
             path.display(),
             peers.display()
         )
-        .into()),
+        .into())
     }
 }

@@ -371,9 +371,10 @@ impl Quorum {
 
     /// Transfers leadership to voter `id`, unless it is already the leader.
     pub(crate) fn make_leader(&self, id: i32) -> Outcome<()> {
-        match self.wait_until_stable()? == id || self.voters().transfer(id).status()?.success() {
-            true => Ok(()),
-            false => Err(format!("voter {id} did not become the leader").into()),
+        if self.wait_until_stable()? == id || self.voters().transfer(id).status()?.success() {
+            Ok(())
+        } else {
+            Err(format!("voter {id} did not become the leader").into())
         }
     }
 
@@ -454,7 +455,8 @@ fn encrypt(voters: &mut Voters, directory: &Path) -> Outcome<()> {
     fs::write(directory.join(CLIENT_SETTINGS), settings)?;
     for (number, id) in (0..).zip(voters.ids().collect::<Vec<_>>()) {
         let listener = |name: &str| format!("{name}://{}", voters.listener(id, name));
-        let (client, controller) = (listener("CLIENT"), listener("CONTROLLER"));
+        let client = listener("CLIENT");
+        let controller = listener("CONTROLLER");
         let port = voters.free_port(number);
         voters.set(
             id,

@@ -35,9 +35,10 @@ impl Site {
     /// Returns the address that peers should use for the local `port`, starting a relay if a delay
     /// is configured.
     pub(crate) fn peer_address(&self, port: u16) -> io::Result<SocketAddr> {
-        let port = match self.delay.is_zero() {
-            true => port,
-            false => Network::delayed_port(port, self.delay)?,
+        let port = if self.delay.is_zero() {
+            port
+        } else {
+            Network::delayed_port(port, self.delay)?
         };
         Ok(([127, 0, 0, 1], port).into())
     }

@@ -107,7 +107,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     for row in &rows {
         let known =
             |count: Option<f64>| count.map_or("-".to_owned(), |count| format!("{count:.1}"));
-        let (instructions, allocations) = (known(row.instructions), known(row.allocations));
+        let instructions = known(row.instructions);
+        let allocations = known(row.allocations);
         let all_calls = known(row.all_calls);
         let Row {
             role,
@@ -152,7 +153,8 @@ fn count(setup: &Setup<'_>, arguments: &Arguments) -> Outcome<Vec<Row>> {
     let commits = load.run()?;
     let roles = ["leader", "follower"].into_iter().zip(ids).zip(before);
     let rows = roles.map(|((role, id), before)| {
-        let (before, after) = (before?, counters(&quorum, id)?);
+        let before = before?;
+        let after = counters(&quorum, id)?;
         let [calls, switches, cpu_us] = [0, 1, 2].map(|at| (after[at] - before[at]) / commits);
         Ok(Row {
             role: role.to_owned(),
@@ -211,7 +213,8 @@ fn profile(setup: &Setup<'_>, arguments: &Arguments, dir: &Path, rows: &mut [Row
     let program = setup
         .program
         .map_or_else(own_quorate, |path| Ok(path.into()))?;
-    let (link, wrapper) = (dir.join("program"), dir.join("wrapper"));
+    let link = dir.join("program");
+    let wrapper = dir.join("wrapper");
     let _ = fs::remove_file(&link);
     std::os::unix::fs::symlink(path::absolute(program)?, link)?;
     fs::write(&wrapper, WRAPPER)?;

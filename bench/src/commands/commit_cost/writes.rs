@@ -107,7 +107,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
                 p50_us: latencies.quantile_us(0.5),
                 p99_us: latencies.quantile_us(0.99),
             };
-            let (p50, p99) = (row.p50_us, row.p99_us);
+            let p50 = row.p50_us;
+            let p99 = row.p99_us;
             output::print_line(
                 arguments.json,
                 format!("{logs} at once, {way:50} p50 {p50:6.1} us, p99 {p99:7.1} us"),
@@ -180,7 +181,8 @@ impl Disk {
             entries: 8,
             ..RingConfig::available()
         })?;
-        let (data, mark) = (AlignedBuf::zeroed(WINDOW), AlignedBuf::zeroed(BLOCK));
+        let data = AlignedBuf::zeroed(WINDOW);
+        let mark = AlignedBuf::zeroed(BLOCK);
         Ok(Disk {
             bare: BareRing::new(ring, data, mark),
             file: Arc::new(zeroed(path, FILE_BYTES)?.into()),

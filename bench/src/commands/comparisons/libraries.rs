@@ -51,7 +51,8 @@ struct Library {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let (setup, own) = (arguments.voters.setup(), std::env::current_exe()?);
+    let setup = arguments.voters.setup();
+    let own = std::env::current_exe()?;
     let [ours, openraft, dragonboat, socket, control] = SYSTEMS;
     let peer = |name| {
         let program = peer_file(&arguments.peers_dir, &format!("{name}-node"))?;
@@ -146,13 +147,12 @@ impl Library {
     }
 
     fn measure(&mut self, ms: u32, rounds: &mut Rounds) -> Outcome<()> {
-        let (name, meter) = (
-            self.name,
-            Meter::new(self.nodes.process_ids(), self.nodes.directory())?,
-        );
+        let name = self.name;
+        let meter = Meter::new(self.nodes.process_ids(), self.nodes.directory())?;
         self.block(&format!("propose 1 {} {BYTES}", ms / 4))?;
         let mut metered = |line: String| -> Outcome<(Block, f64)> {
-            let (before, block) = (meter.read()?, self.block(&line)?);
+            let before = meter.read()?;
+            let block = self.block(&line)?;
             let cpu_us = (meter.read()? - before).servers_cpu_s * 1e6 / block.count as f64;
             Ok((block, cpu_us))
         };

@@ -158,7 +158,8 @@ fn measure(
     }
     let before = volumes.traffic()?;
     let latencies = (subject.run)(&load.plan(seconds))?;
-    let (mut requests, mut bytes) = (0.0_f64, 0.0_f64);
+    let mut requests = 0.0_f64;
+    let mut bytes = 0.0_f64;
     for (after, before) in volumes.traffic()?.into_iter().zip(before) {
         requests = requests.max(after.requests - before.requests);
         bytes = bytes.max(after.bytes - before.bytes);

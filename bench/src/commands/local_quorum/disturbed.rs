@@ -148,7 +148,8 @@ fn plan(seconds: f64, record_size: usize) -> Plan {
 fn undisturbed(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[])?;
     quorum.wait_until_quiet()?;
-    let (leader, plan) = (quorum.leader()?, plan(arguments.seconds, 256));
+    let leader = quorum.leader()?;
+    let plan = plan(arguments.seconds, 256);
     let mut rounds = Rounds::default();
     for _ in 0..arguments.rounds {
         rounds
@@ -169,7 +170,8 @@ fn rolls(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[ROLL_SETTING.to_owned()])?;
     let leader = quorum.wait_until_quiet()?;
     let plan = plan(arguments.seconds, ROLL_RECORD_BYTES);
-    let (mut rounds, mut count) = (Rounds::default(), 0);
+    let mut rounds = Rounds::default();
+    let mut count = 0;
     for _ in 0..arguments.rounds {
         let commits = load::commits(&quorum.leader()?, &plan)?;
         let segments = quorum.segments(leader)?;
@@ -193,11 +195,13 @@ fn rolls(arguments: &Arguments) -> Outcome<Figures> {
 
 fn with_reader(arguments: &Arguments) -> Outcome<Figures> {
     let quorum = start(arguments, &[])?;
-    let (leader, servers) = (quorum.leader()?, quorum.servers());
+    let leader = quorum.leader()?;
+    let servers = quorum.servers();
     reader::fill(&servers, TOPIC, FILL_BYTES, USUAL_BATCH)?;
     quorum.wait_until_quiet()?;
     let plan = plan(arguments.seconds, 256);
-    let (mut rounds, mut rates) = (Rounds::default(), Vec::new());
+    let mut rounds = Rounds::default();
+    let mut rates = Vec::new();
     for _ in 0..arguments.rounds {
         let quiet = load::run(&leader, &plan)?;
         let reader = Reader::start(&servers, TOPIC, arguments.reader_rate * 1_000_000);
@@ -348,7 +352,8 @@ fn load_snapshot(arguments: &Arguments) -> Outcome<Figures> {
 
 /// Adds the spare node as a voter, and returns the latencies of the commits made in the meantime.
 fn load_until_added(quorum: &Quorum, leader: &Leader, plan: &Plan) -> Outcome<Latencies> {
-    let (mut disturbed, end) = (Latencies::new(), Instant::now() + JOIN_TIMEOUT);
+    let mut disturbed = Latencies::new();
+    let end = Instant::now() + JOIN_TIMEOUT;
     thread::scope(|scope| -> Outcome<()> {
         let added = scope.spawn(|| {
             quorum
@@ -383,9 +388,10 @@ fn commits_until_caught_up(
             .join()
             .map_err(|_| "watching the follower panicked")?;
         commits.retain(|commit| commit.start < caught_up);
-        match commits.is_empty() {
-            true => Err("the follower caught up before anything was measured".into()),
-            false => Ok(commits),
+        if commits.is_empty() {
+            Err("the follower caught up before anything was measured".into())
+        } else {
+            Ok(commits)
         }
     })
 }

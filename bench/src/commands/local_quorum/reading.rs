@@ -149,7 +149,8 @@ fn read_during_commits(
     leader: &Leader,
     read: impl FnOnce() -> io::Result<f64> + Send,
 ) -> Outcome<(f64, Latencies, Latencies)> {
-    let (mut quiet, mut beside) = (Latencies::new(), Latencies::new());
+    let mut quiet = Latencies::new();
+    let mut beside = Latencies::new();
     let mut measure_quiet = || (0..8).try_for_each(|_| commit(leader, &mut quiet));
     measure_quiet()?;
     let speed = thread::scope(|scope| -> Outcome<f64> {
@@ -190,7 +191,9 @@ fn read_files(
     step: usize,
     mut take: impl FnMut(&[u8]) -> io::Result<()>,
 ) -> io::Result<f64> {
-    let (start, mut bytes, mut buffer) = (Instant::now(), 0, AlignedBuf::contiguous(1 << 20));
+    let start = Instant::now();
+    let mut bytes = 0;
+    let mut buffer = AlignedBuf::contiguous(1 << 20);
     for path in files {
         let file = FileDisk.open(path, mode)?;
         for position in (0..file.len()?).step_by(step) {
@@ -224,7 +227,8 @@ fn floor(files: &[PathBuf], mb_per_s: f64) -> io::Result<f64> {
 /// Fetches the first `bytes` of the log. Returns the speed, in MB/s.
 fn consume(address: &str, fetch_bytes: i32, bytes: u64, round_trip: Duration) -> io::Result<f64> {
     let mut consumer = Consumer::connect(address, fetch_bytes)?;
-    let (start, mut read) = (Instant::now(), 0);
+    let start = Instant::now();
+    let mut read = 0;
     while read < bytes {
         thread::sleep(round_trip);
         consumer.request()?;

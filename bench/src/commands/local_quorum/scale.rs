@@ -103,7 +103,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
 }
 
 fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
-    let (mut setup, mut settings) = (arguments.voters.setup(), Vec::new());
+    let mut setup = arguments.voters.setup();
+    let mut settings = Vec::new();
     let mut plan = Plan::one_client(arguments.seconds).without_warm_up();
     match work {
         Work::Connections | Work::Consumers => {
@@ -140,7 +141,8 @@ fn measure(arguments: &Arguments, work: Work, size: u32) -> Outcome<Row> {
             })
             .collect::<io::Result<Vec<_>>>()
     };
-    let (_idle, consumers) = (connect(Work::Connections)?, connect(Work::Consumers)?);
+    let _idle = connect(Work::Connections)?;
+    let consumers = connect(Work::Consumers)?;
     let stop = AtomicBool::new(false);
     let timed = || -> Outcome<Row> {
         let before = cpu_s(&process)?;

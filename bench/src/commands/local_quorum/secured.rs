@@ -68,7 +68,8 @@ async fn read(leader: &Leader, seconds: f64) -> Result<f64, ClientError> {
     let builder = ClientBuilder::new(leader.address.clone()).security(leader.security.clone());
     let mut client = builder.connect().await?;
     let start = Instant::now();
-    let (mut next, mut bytes) = (Offset(0), 0);
+    let mut next = Offset(0);
+    let mut bytes = 0;
     while start.elapsed().as_secs_f64() < seconds {
         let fetched = client.fetch(next, 0, FETCH_BYTES).await?;
         bytes += fetched.records.len();

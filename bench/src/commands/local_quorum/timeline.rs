@@ -99,9 +99,10 @@ impl Timeline {
         for commit in commits {
             // Writers of two voters may overlap for a moment.
             let at_ms = ms(commit.at.saturating_duration_since(first.at));
-            let start = match commit.voter == last.voter {
-                true => commit.start,
-                false => last.at,
+            let start = if commit.voter == last.voter {
+                commit.start
+            } else {
+                last.at
             };
             let latency = commit.at.saturating_duration_since(start);
             timeline.commits.push(Point {

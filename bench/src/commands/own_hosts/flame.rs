@@ -33,7 +33,8 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
-    let (process, seconds) = (arguments.pid.map_or_else(only_node, Ok)?, arguments.seconds);
+    let process = arguments.pid.map_or_else(only_node, Ok)?;
+    let seconds = arguments.seconds;
     let name =
         name_of(process).ok_or_else(|| format!("there is no process {process}. Correct --pid"))?;
     eprintln!("recording {name} (process {process}) for {seconds} s");

@@ -360,10 +360,8 @@ impl Session<'_> {
             });
             match stacks {
                 Ok(stacks) => {
-                    let (file, title) = (
-                        format!("{role}.svg"),
-                        format!("The {role}, with {FLAME_CLIENTS} commits in flight"),
-                    );
+                    let file = format!("{role}.svg");
+                    let title = format!("The {role}, with {FLAME_CLIENTS} commits in flight");
                     let path = self.arguments.out.join(&file);
                     flame::render(&stacks, &title, &path)?;
                     self.page.picture(&path, &title)?;

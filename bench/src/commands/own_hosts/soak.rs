@@ -67,7 +67,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let servers = quorum.servers();
     // The load has its own thread, so that reading the sizes delays no commit.
     let generate = move || {
-        let (mut latencies, mut end) = (Latencies::new(), None);
+        let mut latencies = Latencies::new();
+        let mut end = None;
         let outcome = load::stream(&|| leader::find(&servers, TOPIC), &plan, &mut |commit| {
             if !commit.is_measured {
                 return;

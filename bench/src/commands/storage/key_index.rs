@@ -69,7 +69,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         ..arguments.voters.setup()
     })?;
     quorum.enable_conditions()?;
-    let (mut rows, mut filled) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut filled = 0;
     for &keys in &arguments.keys {
         eprintln!("filling the log to {keys} keys");
         block_on(fill(&quorum, filled..keys))?;
@@ -99,7 +100,8 @@ fn put(number: usize) -> Write {
 }
 
 async fn fill(quorum: &Quorum, numbers: Range<usize>) -> Outcome<()> {
-    let (client, Range { start, end }) = (connect(&quorum.servers()).await?, numbers);
+    let client = connect(&quorum.servers()).await?;
+    let Range { start, end } = numbers;
     let writers = (0..BATCHES_IN_FLIGHT).map(|writer| {
         let client = client.clone();
         async move {
@@ -161,7 +163,8 @@ fn of_process(quorum: &Quorum, file: &str, name: &str) -> Outcome<f64> {
 
 /// Removes the segments from the page cache.
 fn evict_log(quorum: &Quorum) -> io::Result<()> {
-    let (directory, firsts) = (quorum.log_dir(VOTER), quorum.segments(VOTER)?);
+    let directory = quorum.log_dir(VOTER);
+    let firsts = quorum.segments(VOTER)?;
     let paths = firsts
         .iter()
         .map(|first| directory.join(format!("{first:020}.log")));
@@ -190,7 +193,8 @@ fn restart(quorum: &mut Quorum, number: usize) -> Outcome<Duration> {
 
 /// Returns the median latency of uncached gets from the older half of the keys, in microseconds.
 async fn cold_gets(quorum: &Quorum, keys: usize) -> Outcome<f64> {
-    let (client, mut latencies) = (connect(&quorum.servers()).await?, Latencies::new());
+    let client = connect(&quorum.servers()).await?;
+    let mut latencies = Latencies::new();
     // A large prime scatters the keys over the batches, and within them.
     for number in (1..=GETS).map(|get| get * 15_485_863 % (keys / 2)) {
         evict_log(quorum)?;

@@ -104,7 +104,9 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
     let open = || LoneLog::open(config.clone(), io_engine(), FlushMethod::Parallel);
     eprintln!("writing {} MiB to {}", bytes / MIB, dir.display());
     write(open()?, bytes, arguments.batch_bytes)?;
-    let (mut clean, mut resident, mut segments) = (Vec::new(), Vec::new(), 0);
+    let mut clean = Vec::new();
+    let mut resident = Vec::new();
+    let mut segments = 0;
     let mut is_cold = true;
     for _ in 0..arguments.rounds {
         is_cold &= fs::write("/proc/sys/vm/drop_caches", "3").is_ok();
@@ -119,7 +121,9 @@ fn measure(arguments: &Arguments, dir: &Path, bytes: u64) -> Outcome<Row> {
         segments = log.report().segments;
         log.close()?;
     }
-    let (mut scans, mut raws, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
+    let mut scans = Vec::new();
+    let mut raws = Vec::new();
+    let mut ratios = Vec::new();
     for _ in 0..arguments.rounds {
         let raw = bytes as f64 / read_all(dir)?;
         fs::remove_file(dir.join(".quorate_cleanshutdown"))?;
@@ -151,7 +155,8 @@ fn write(mut log: LoneLog, bytes: u64, batch_bytes: usize) -> Outcome<()> {
     let mut builder = BatchBuilder::new(Offset(0), Epoch(1));
     builder.push(NewRecord::value(0, &value));
     let batch = builder.build();
-    let (count, per_flush) = (bytes / batch.len() as u64, MIB / batch.len() as u64);
+    let count = bytes / batch.len() as u64;
+    let per_flush = MIB / batch.len() as u64;
     for number in 0..count {
         log.append(batch.clone());
         if number % per_flush.max(1) == 0 {

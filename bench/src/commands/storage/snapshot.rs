@@ -96,8 +96,11 @@ fn measure(arguments: &Arguments, dir: &Path, keys: u64) -> Outcome<Row> {
         ..CleanupPolicy::default()
     };
     let limits = ProducerLimits::default();
-    let (mut times, mut disks, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut snapshot_bytes, mut memory_bytes) = (0, 0);
+    let mut times = Vec::new();
+    let mut disks = Vec::new();
+    let mut ratios = Vec::new();
+    let mut snapshot_bytes = 0;
+    let mut memory_bytes = 0;
     for _ in 0..arguments.rounds {
         let plan = SnapshotPlan::new(index, None, index.flushed_end(), policy, None, limits, 0);
         let before = memory("VmRSS:")?;

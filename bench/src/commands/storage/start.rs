@@ -46,12 +46,14 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     let directory = create_scratch_dir(setup.parent)?;
     let mut voter = voter.directory(&directory).start()?;
     let servers = [voter.address(1)];
-    let (mut rows, mut filled) = (Vec::new(), 0);
+    let mut rows = Vec::new();
+    let mut filled = 0;
     for &mb in &arguments.mb {
         eprintln!("filling the log to {mb} MB");
         reader::fill(&servers, TOPIC, (mb - filled) * 1_000_000, BATCH)?;
         filled = mb;
-        let (mut times, mut is_cold) = (Vec::new(), true);
+        let mut times = Vec::new();
+        let mut is_cold = true;
         for _ in 0..arguments.rounds {
             // Give the node time to verify the latest appends.
             std::thread::sleep(Duration::from_secs(2));

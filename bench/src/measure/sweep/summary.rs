@@ -220,7 +220,9 @@ impl Summary<'_> {
     /// overlap of the ranges. Only cells with a rival count, and a load that `ours` has not reached
     /// is a loss.
     pub(crate) fn standing(&self, ours: &str, rivals: &[&str]) -> String {
-        let (mut ahead, mut behind, mut undecided) = (0, 0, 0);
+        let mut ahead = 0;
+        let mut behind = 0;
+        let mut undecided = 0;
         for cell @ (_, figure) in self.cells() {
             let others = Vec::from_iter(rivals.iter().filter_map(|rival| self.spread(rival, cell)));
             let wins = |own| others.iter().all(|other| figure.is_ahead(own, *other));

@@ -77,9 +77,10 @@ fn held(report: &Report<'_>, parts: &Parts) -> String {
             text += &table::line(&[
                 run.system.clone(),
                 run.nodes.to_string(),
-                match run.holds() {
-                    true => "**yes**".to_owned(),
-                    false => format!("no ({})", shortfall(run)),
+                if run.holds() {
+                    "**yes**".to_owned()
+                } else {
+                    format!("no ({})", shortfall(run))
                 },
                 format_figure(run.seconds),
                 run.compacts.to_string(),
@@ -137,9 +138,10 @@ fn largest(parts: &Parts) -> String {
 
 /// Describes why the search for the largest cluster stopped at the step `last`.
 fn ending(last: &Figures) -> String {
-    match last.holds() {
-        true => "no larger size was tried".to_owned(),
-        false => format!("{} nodes: {}", last.nodes, shortfall(last)),
+    if last.holds() {
+        "no larger size was tried".to_owned()
+    } else {
+        format!("{} nodes: {}", last.nodes, shortfall(last))
     }
 }
 
@@ -150,12 +152,13 @@ fn shortfall(run: &Figures) -> String {
         None if run.abandoned > 0 => format!("{} calls failed", run.abandoned),
         None => format!("p99 {} ms", format_figure(run.write_p99_ms)),
     };
-    match run.is_generator_late() {
-        true => format!(
+    if run.is_generator_late() {
+        format!(
             "{reason}; **the generator was {} ms late**",
             format_figure(run.late_p99_ms)
-        ),
-        false => reason,
+        )
+    } else {
+        reason
     }
 }
 
@@ -195,8 +198,10 @@ fn steps(report: &Report<'_>, parts: &Parts) -> Outcome<String> {
 /// Renders a table with one column per run of the `wanted` parts, followed by failure notes and
 /// plots.
 fn runs(report: &Report<'_>, parts: &Parts, wanted: [Part; 2]) -> String {
-    let (mut columns, mut cells) = (vec!["figure".to_owned()], Vec::new());
-    let (mut notes, mut plots) = (String::new(), String::new());
+    let mut columns = vec!["figure".to_owned()];
+    let mut cells = Vec::new();
+    let mut notes = String::new();
+    let mut plots = String::new();
     for (part, system) in wanted
         .into_iter()
         .flat_map(|part| SYSTEMS.map(|one| (part, one)))
@@ -249,13 +254,13 @@ fn on_paper() -> String {
         nodes,
     });
     let line = |name: &str, figure: fn(&Load) -> f64| {
-        let [small, large] = loads
-            .each_ref()
-            .map(figure)
-            .map(|figure| match figure < 10.0 {
-                true => format!("{figure:.1}").trim_end_matches(".0").to_owned(),
-                false => format!("{figure:.0}"),
-            });
+        let [small, large] = loads.each_ref().map(figure).map(|figure| {
+            if figure < 10.0 {
+                format!("{figure:.1}").trim_end_matches(".0").to_owned()
+            } else {
+                format!("{figure:.0}")
+            }
+        });
         table::line(&[name, &small, &large])
     };
     // Compact keeps 5 minutes and runs every 5 minutes, so the history reaches 10.

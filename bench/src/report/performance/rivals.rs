@@ -80,7 +80,8 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
         Part::Delivery,
         "Latency from producer to consumer by offered load",
     )?;
-    let (logs, stores) = (Summary(&logs), Summary(&stores));
+    let logs = Summary(&logs);
+    let stores = Summary(&stores);
     let log_losses = logs.losses(QUORATE, &[AERON, NATS, KAFKA]);
     let store_losses = stores.losses(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
     let quick = report.full_or_quick(

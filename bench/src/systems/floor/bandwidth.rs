@@ -32,11 +32,9 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
     let size = plan.record_size;
     let disk = |node: usize| -> Outcome<_> {
         let name = format!("quorate-bench-{}-floor-{node}", std::process::id());
-        let (file, done, mut at) = (
-            zeroed(&site.dir(node, &site.parent).join(name), FILE_BYTES)?,
-            done.clone(),
-            0,
-        );
+        let file = zeroed(&site.dir(node, &site.parent).join(name), FILE_BYTES)?;
+        let done = done.clone();
+        let mut at = 0;
         Ok(stage(move |batch| {
             at = if at + 2 * batch.len() as u64 > FILE_BYTES {
                 0
@@ -68,7 +66,9 @@ pub(crate) fn run(site: &Site, plan: &Plan) -> Outcome<Latencies> {
         .for_each(|(at, byte)| *byte = at as u8);
     let batch = Arc::new(batch);
     let mut schedule = Schedule::start(plan);
-    let (mut begun, mut flushed, mut committed) = (VecDeque::new(), [0_u64; 3], 0);
+    let mut begun = VecDeque::new();
+    let mut flushed = [0_u64; 3];
+    let mut committed = 0;
     let mut latencies = Latencies::new();
     loop {
         while begun.len() < plan.clients

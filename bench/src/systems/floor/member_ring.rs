@@ -61,7 +61,10 @@ pub(crate) fn serve(sockets: Sockets, dir: &Path, spin: bool) -> Outcome<()> {
             .map(|stream| Arc::new(stream.into())),
     );
     let quorum = Quorum::new(peers.len());
-    let (received, in_disk, answered, upstream_closed) = (0, None, 0, false);
+    let received = 0;
+    let in_disk = None;
+    let answered = 0;
+    let upstream_closed = false;
     let mut member = Member {
         outboxes: vec![Outbox::default(); peers.len()],
         blocks: Some(AlignedBuf::zeroed(WRITE_BYTES_MAX)),
@@ -83,12 +86,13 @@ impl Member {
         for peer in 0..self.peers.len() {
             self.receive(peer, Vec::with_capacity(RECEIVE_BYTES));
         }
-        let wait = match spin {
-            true => Wait::Spin {
+        let wait = if spin {
+            Wait::Spin {
                 for_: SPIN,
                 timeout: None,
-            },
-            false => Wait::Until { timeout: None },
+            }
+        } else {
+            Wait::Until { timeout: None }
         };
         let mut done = Vec::new();
         while !self.upstream_closed {

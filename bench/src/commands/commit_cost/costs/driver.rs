@@ -50,7 +50,8 @@ impl Load {
 
     /// Pauses after each commit for `factor` times as long as the commit took.
     fn run_with_pauses(&mut self, factor: u32) -> Outcome<f64> {
-        let (start, mut commits) = (Instant::now(), 0.0);
+        let start = Instant::now();
+        let mut commits = 0.0;
         while start.elapsed().as_secs_f64() < self.seconds {
             let sent = Instant::now();
             self.commit()?;

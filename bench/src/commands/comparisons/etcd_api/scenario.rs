@@ -38,7 +38,8 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
         cluster.measure_calls(arguments.millis, &mut rounds)
     })?;
     drop(clusters);
-    let (mut clusters, mut loaded) = (start(arguments)?, 0);
+    let mut clusters = start(arguments)?;
+    let mut loaded = 0;
     for (fault, signal) in [("kill", Signal::KILL), ("hang", Signal::STOP)].repeat(arguments.faults)
     {
         eprintln!("a {fault} of the leader");
@@ -93,10 +94,8 @@ impl Members {
             .into_iter()
             .flat_map(|clients| ["put", "Txn", "Range", "watch"].map(|call| (clients, call)))
         {
-            let (plan, meter) = (
-                Plan::closed(clients, seconds).without_warm_up(),
-                self.settle()?,
-            );
+            let plan = Plan::closed(clients, seconds).without_warm_up();
+            let meter = self.settle()?;
             let before = meter.read()?;
             let times = match call {
                 "put" => grpc::run(&self.endpoints, &plan),
@@ -137,7 +136,8 @@ impl Members {
             put().await?;
             sleep(Duration::from_secs(1)).await;
             self.nodes.cluster.signal(leader as i32, signal)?;
-            let (start, mut probes) = (Instant::now(), JoinSet::new());
+            let start = Instant::now();
+            let mut probes = JoinSet::new();
             let patient = async {
                 loop {
                     sleep(PROBE_EVERY).await;
@@ -168,12 +168,13 @@ impl Members {
     /// Restarts `member` and returns the time until it serves a linearizable read.
     fn restart(&mut self, member: usize) -> Outcome<Duration> {
         self.nodes.restart(member)?;
-        let (start, read) = (Instant::now(), async || {
+        let start = Instant::now();
+        let read = async || {
             connect(&self.endpoints[member])
                 .await?
                 .load(&"probe".into())
                 .await
-        });
+        };
         block_on(async {
             Ok(timeout(TIMEOUT, async {
                 while read().await.is_err() {
@@ -211,7 +212,8 @@ impl Members {
             Ok(())
         })?;
         self.settle()?;
-        let (name, follower) = (self.name, (self.leader()? + 1) % 3);
+        let name = self.name;
+        let follower = (self.leader()? + 1) % 3;
         let mut add =
             |figure, value| rounds.add(name, &format!("{} keys: {figure}", keys.end), value);
         add(
@@ -232,10 +234,8 @@ impl Members {
 /// Measures the latency from sending a put to receiving its watch event. A single watch covers the
 /// keys of all clients.
 async fn watch_delays(endpoints: &[String], plan: &Plan) -> Outcome<Latencies> {
-    let (key, watcher) = (
-        Bytes::from(new_key()),
-        Client::connect(grpc::leader(endpoints).await?, &Default::default()).await?,
-    );
+    let key = Bytes::from(new_key());
+    let watcher = Client::connect(grpc::leader(endpoints).await?, &Default::default()).await?;
     let mut stream = watcher.open("Watch/Watch").await?;
     let create_request = Some(WatchCreate {
         key: key.clone(),

@@ -19,7 +19,8 @@ async fn on_own_thread<T: Send + 'static>(
     work: impl AsyncFnOnce(Link) -> Outcome<T> + Send + 'static,
 ) -> Outcome<T> {
     let follower = endpoints.leader().await.map_or(0, |leader| leader + 1);
-    let (endpoints, (_wanted, unwanted)) = (endpoints.clone(), oneshot::channel::<()>());
+    let endpoints = endpoints.clone();
+    let (_wanted, unwanted) = oneshot::channel::<()>();
     let thread = tokio::task::spawn_blocking(move || {
         let mut link = Link::new(&endpoints, follower);
         link.attempt_limit = PAGE_LIMIT;
@@ -37,9 +38,12 @@ async fn on_own_thread<T: Send + 'static>(
 /// Lists all prefixes at one revision, and returns the number of their keys.
 pub(super) async fn list(endpoints: &Endpoints, prefixes: [String; 4]) -> Outcome<u64> {
     on_own_thread(endpoints, async move |link: Link| {
-        let (mut revision, mut total) = (0, 0);
+        let mut revision = 0;
+        let mut total = 0;
         for prefix in prefixes {
-            let (mut request, mut count, mut listed) = (range_of(&prefix), None, 0);
+            let mut request = range_of(&prefix);
+            let mut count = None;
+            let mut listed = 0;
             loop {
                 (request.limit, request.revision) = (PAGE_KEYS, revision);
                 let page: RangeResponse = link.call("KV/Range", &request).await?;

@@ -43,13 +43,15 @@ impl ReceivedEvents {
     /// Checks that events arrived in revision order and without duplicates. Events may share a
     /// revision, because an expiring lease deletes all its keys at once.
     pub(super) fn check_order(&self) -> Result<(), Fault> {
-        let (mut last, mut subjects) = (0, HashSet::new());
+        let mut last = 0;
+        let mut subjects = HashSet::new();
         for (index, (change, _)) in self.0.iter().enumerate() {
             if change.revision < last {
                 let mut earlier = self.0[..index].iter();
-                return Err(match earlier.any(|(other, _)| other == change) {
-                    true => Fault::Repeated(change.revision),
-                    false => Fault::Reordered(change.revision, last),
+                return Err(if earlier.any(|(other, _)| other == change) {
+                    Fault::Repeated(change.revision)
+                } else {
+                    Fault::Reordered(change.revision, last)
                 });
             }
             if change.revision > last {

@@ -32,7 +32,8 @@ impl Cycles {
 
     /// Returns the disk bytes for each written byte, or `None` before a cycle is complete.
     pub(super) fn ratio(&self) -> Option<f64> {
-        let (first, last) = (self.ends.first()?, self.ends.last()?);
+        let first = self.ends.first()?;
+        let last = self.ends.last()?;
         (last.written > first.written)
             .then(|| (last.disk - first.disk) / (last.written - first.written))
     }

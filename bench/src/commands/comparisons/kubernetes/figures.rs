@@ -87,9 +87,12 @@ impl Figures {
 
     /// Returns the results as pairs of a label and a formatted value.
     pub(crate) fn lines(&self) -> Vec<(&'static str, String)> {
-        let all = |figures: &[Option<f64>]| match figures.iter().all(Option::is_none) {
-            true => format_figure(None),
-            false => Vec::from_iter(figures.iter().copied().map(format_figure)).join(" / "),
+        let all = |figures: &[Option<f64>]| {
+            if figures.iter().all(Option::is_none) {
+                format_figure(None)
+            } else {
+                Vec::from_iter(figures.iter().copied().map(format_figure)).join(" / ")
+            }
         };
         let counts = |one: u64, other: u64| match self.writes {
             0 => format_figure(None),

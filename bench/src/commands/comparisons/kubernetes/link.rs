@@ -137,7 +137,8 @@ impl Link {
     }
 
     pub(super) async fn call<R: Message>(&self, method: &str, request: &impl Message) -> Result<R> {
-        let (start, mut pause) = (Instant::now(), Duration::from_millis(5));
+        let start = Instant::now();
+        let mut pause = Duration::from_millis(5);
         loop {
             let error = match self.attempt(method, request).await {
                 Ok(response) => return Ok(response),

@@ -218,7 +218,8 @@ impl Members {
     ///
     /// Fails if a member has exited, or if the machine is running out of memory or disk space.
     pub(super) fn check_resources(&self) -> Outcome<[f64; 2]> {
-        let (processes, mut largest) = (self.processes.borrow(), [0.0_f64; 2]);
+        let processes = self.processes.borrow();
+        let mut largest = [0.0_f64; 2];
         let ids = processes.process_ids();
         for member in self.running() {
             let status =
@@ -314,7 +315,8 @@ impl Members {
 /// Removes the etcd member `old`, adds `new` as a learner, and returns the learner's ID. Safe to
 /// retry.
 async fn replace_with_learner(survivor: &str, old: u64, new: Member) -> Outcome<u64> {
-    let (connection, peer_urls) = (grpc::connect(survivor).await?, vec![new.peer_url()]);
+    let connection = grpc::connect(survivor).await?;
+    let peer_urls = vec![new.peer_url()];
     loop {
         let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
         if let Some(added) = list.members.iter().find(|one| one.peer_urls == peer_urls) {
@@ -335,12 +337,13 @@ async fn replace_with_learner(survivor: &str, old: u64, new: Member) -> Outcome<
 async fn promote(survivor: &str, id: u64) -> Outcome<()> {
     let connection = grpc::connect(survivor).await?;
     let list: MemberListResponse = grpc::ask(&connection, LIST, &Empty {}).await?;
-    match list
+    if list
         .members
         .iter()
         .any(|one| one.id == id && !one.is_learner)
     {
-        true => Ok(()),
-        false => grpc::ask(&connection, PROMOTE, &MemberId { id }).await,
+        Ok(())
+    } else {
+        grpc::ask(&connection, PROMOTE, &MemberId { id }).await
     }
 }

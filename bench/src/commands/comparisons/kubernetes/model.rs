@@ -125,7 +125,8 @@ pub(crate) struct Load {
 impl Load {
     /// Returns how many times per second `source` fires.
     pub(crate) fn rate(&self, source: Source) -> f64 {
-        let (model, nodes) = (&self.model, f64::from(self.nodes));
+        let model = &self.model;
+        let nodes = f64::from(self.nodes);
         let replaced = nodes * f64::from(model.churn_per_hour) / 3600.0;
         let replaced = replaced.min(model.churn_max.into());
         match source {
@@ -166,7 +167,8 @@ impl Load {
 
     /// Returns the number of live objects of `kind`.
     pub(crate) fn count(&self, kind: Kind) -> u64 {
-        let (model, nodes) = (&self.model, u64::from(self.nodes));
+        let model = &self.model;
+        let nodes = u64::from(self.nodes);
         match kind {
             Kind::Lease | Kind::Node => nodes,
             Kind::Pod => (nodes * u64::from(model.pods_per_node)).min(model.pods_max.into()),

@@ -71,7 +71,9 @@ impl Objects {
     }
 
     pub(super) fn key(&self, kind: Kind, number: u64) -> Bytes {
-        let (prefix, kind, name) = (&self.prefix, kind.name(), scatter(number));
+        let prefix = &self.prefix;
+        let kind = kind.name();
+        let name = scatter(number);
         format!(
             "{prefix}{kind}/namespace-{:03}/object-name-{name:016x}",
             name % 500
@@ -135,7 +137,9 @@ impl Objects {
                 let lifetime = u64::from(load.model.event_seconds) * (first - numbers.start);
                 let ttl = LEASE_REUSE_S + lifetime / (numbers.end - numbers.start);
                 let own = Vec::from_iter(first..numbers.end.min(first + in_task));
-                let (objects, link, load) = (Rc::clone(self), Rc::clone(link), load.clone());
+                let objects = Rc::clone(self);
+                let link = Rc::clone(link);
+                let load = load.clone();
                 tasks.spawn_local(async move {
                     let lease = match kind {
                         Kind::Event => objects.grant(&link, ttl).await?,

@@ -53,7 +53,8 @@ pub(super) struct Record {
 
 /// Returns the p50, p99 and maximum duration of `spans`, in milliseconds.
 pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f64>; 3] {
-    let (mut latencies, mut max) = (Latencies::new(), Duration::ZERO);
+    let mut latencies = Latencies::new();
+    let mut max = Duration::ZERO;
     for span in spans {
         latencies.record(span.length());
         max = max.max(span.length());
@@ -69,11 +70,13 @@ pub(super) fn spread<'a>(spans: impl IntoIterator<Item = &'a Span>) -> [Option<f
 /// Time after `end`, when the load stopped, is ignored because a single slow write would then look
 /// like a pause.
 fn longest_pause(writes: &[Span], end: Duration) -> Option<f64> {
-    let (mut due, mut longest) = (Duration::MAX, None);
+    let mut due = Duration::MAX;
+    let mut longest = None;
     for pair in writes.windows(2).rev() {
         due = due.min(pair[1].planned);
         if pair[1].done >= WARM_UP {
-            let (from, to) = (due.max(pair[0].done), pair[1].done.min(end));
+            let from = due.max(pair[0].done);
+            let to = pair[1].done.min(end);
             longest = longest.max(Some(to.saturating_sub(from)));
         }
     }
@@ -152,7 +155,8 @@ impl Record {
 
 impl Watch {
     pub(super) fn name(&self) -> String {
-        let (kind, server) = (self.kind.name(), self.server + 1);
+        let kind = self.kind.name();
+        let server = self.server + 1;
         format!("the watch of API server {server} on {kind}")
     }
 }

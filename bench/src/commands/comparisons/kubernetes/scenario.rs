@@ -112,7 +112,8 @@ impl Scenario<'_> {
             _ => self.search(loads).await,
         };
         if self.members.is_none() {
-            let (link, prefix) = (Link::new(&self.endpoints, 0), &self.objects.prefix);
+            let link = Link::new(&self.endpoints, 0);
+            let prefix = &self.objects.prefix;
             let advice = format!("Delete the keys with `etcdctl del --prefix {prefix}`");
             let removed = self.objects.remove(&link).await;
             removed.map_err(|error| format!("the cleanup has failed: {error}. {advice}"))?;
@@ -123,7 +124,8 @@ impl Scenario<'_> {
 
     /// Refuses a store whose keys the run could overwrite, or whose quota it would fill.
     async fn check_store_is_usable(&self, needed_bytes: f64) -> Outcome<()> {
-        let (Endpoints { urls, tls }, prefix) = (&self.endpoints, &self.objects.prefix);
+        let Endpoints { urls, tls } = &self.endpoints;
+        let prefix = &self.objects.prefix;
         for url in urls {
             let advice = "Check --endpoints and the TLS files";
             let greeted = connect_with_status(url, tls).await;
@@ -253,10 +255,8 @@ impl Scenario<'_> {
             members.wait_until_ready().await;
         }
         self.phase.set("load");
-        let (start, live_mb) = (
-            Instant::now(),
-            (load.live_bytes(KEY_BYTES) / 1e5).round() / 10.0,
-        );
+        let start = Instant::now();
+        let live_mb = (load.live_bytes(KEY_BYTES) / 1e5).round() / 10.0;
         eprintln!("loading the objects of {} nodes: {live_mb} MB", load.nodes);
         self.objects.grow(&self.endpoints, load).await?;
         (figures.live_mb, figures.load_s) = (Some(live_mb), seconds_since(start));
@@ -271,7 +271,8 @@ impl Scenario<'_> {
     async fn run(&self, traffic: &Rc<Traffic>, figures: &mut Figures) -> Result<(), String> {
         // Measure only this thread, because modelled volumes and relays run in the same process.
         let cpu = || cpu_s("thread-self").unwrap_or(0.0);
-        let (cpu_before, _watches) = (cpu(), watches::start(traffic));
+        let cpu_before = cpu();
+        let _watches = watches::start(traffic);
         let mut sender = spawn_local(Rc::clone(traffic).send());
         let phases = async {
             match self.arguments.hold_seconds {
@@ -304,7 +305,8 @@ impl Scenario<'_> {
     /// goal or too many calls are waiting.
     async fn steady(&self, traffic: &Traffic) {
         let seconds = self.arguments.phase_seconds;
-        let (end, rate) = (WARM_UP + self.phase_length(), traffic.load.writes_per_s());
+        let end = WARM_UP + self.phase_length();
+        let rate = traffic.load.writes_per_s();
         self.phase.set("steady");
         traffic.wait_until(WARM_UP + TICK).await;
         while traffic.now() < end
@@ -319,7 +321,8 @@ impl Scenario<'_> {
     async fn hold(&self, traffic: &Traffic, seconds: u16, figures: &mut Figures) -> Outcome<()> {
         let length = Duration::from_secs(seconds.into());
         let period = length / COMPACTS_PER_HOLD;
-        let (link, mut cycles) = (Link::new(&self.endpoints, 0), Cycles::default());
+        let link = Link::new(&self.endpoints, 0);
+        let mut cycles = Cycles::default();
         self.phase.set("steady");
         traffic.record.borrow_mut().phases.push((WARM_UP, "steady"));
         traffic.wait_until(WARM_UP).await;
@@ -366,7 +369,8 @@ impl Scenario<'_> {
         name: &'static str,
         work: impl Future<Output = Outcome<T>>,
     ) -> Outcome<(T, Option<f64>)> {
-        let (start, at) = (Instant::now(), traffic.now());
+        let start = Instant::now();
+        let at = traffic.now();
         self.phase.set(name);
         traffic.record.borrow_mut().phases.push((at, name));
         eprintln!("{:4} s: {name}", at.as_secs());
@@ -382,7 +386,8 @@ impl Scenario<'_> {
         };
         self.phase.set("warm-up");
         traffic.wait_until(WARM_UP).await;
-        let (disk_before, link) = (disk(), Link::new(&self.endpoints, 0));
+        let disk_before = disk();
+        let link = Link::new(&self.endpoints, 0);
         let mut mark = self.revision(&link).await?;
         self.phase(traffic, "steady", async { Ok(()) }).await?;
         for round in 0..3 {
@@ -459,7 +464,8 @@ impl Scenario<'_> {
 
     /// Samples the memory and shows progress. Returns only with an error.
     async fn supervise(&self, traffic: Option<&Traffic>) -> Outcome<()> {
-        let (mut shown_at, mut shown_writes) = (Instant::now(), 0);
+        let mut shown_at = Instant::now();
+        let mut shown_writes = 0;
         while Instant::now() < self.deadline {
             let memory = self
                 .members

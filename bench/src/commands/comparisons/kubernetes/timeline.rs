@@ -39,7 +39,8 @@ fn seconds(record: &Record) -> Vec<Second> {
     let [writes, deliveries, starts] =
         [&record.writes, &record.deliveries, &record.starts].map(|spans| by_second(spans));
     let row = |second: u64| {
-        let (index, middle) = (second as usize, Duration::from_millis(second * 1000 + 500));
+        let index = second as usize;
+        let middle = Duration::from_millis(second * 1000 + 500);
         let [write_p50_ms, write_p99_ms, write_max_ms] = spread(&writes[index]);
         let [_, watch_p99_ms, watch_max_ms] = spread(&deliveries[index]);
         let phase = record.phases.iter().rfind(|(at, _)| *at <= middle);

@@ -101,7 +101,8 @@ impl Traffic {
     /// responses.
     pub(super) async fn send(self: Rc<Self>) {
         let rates = Source::ALL.map(|source| self.load.rate(source));
-        let (mut sent, mut calls) = ([0_u64; Source::ALL.len()], JoinSet::new());
+        let mut sent = [0_u64; Source::ALL.len()];
+        let mut calls = JoinSet::new();
         for turn in 0_u64.. {
             // A source with the rate 0 is never due.
             let due = |index: usize| (sent[index] as f64 + 0.5) / rates[index];
@@ -292,7 +293,8 @@ impl Traffic {
                 break None;
             }
         };
-        let (done, mut record) = (self.now(), self.record.borrow_mut());
+        let done = self.now();
+        let mut record = self.record.borrow_mut();
         let span = Span { planned, done };
         record.writes.push(span);
         if planned >= WARM_UP && span.length().as_secs_f64() * 1e3 >= GOAL_MS {
@@ -326,9 +328,10 @@ fn compare_and_swap(put: &PutRequest, is_delete: bool, revision: i64) -> TxnRequ
             mod_revision: Some(revision),
             ..Compare::default()
         }],
-        success: vec![match is_delete {
-            true => Op::Delete(&delete).into(),
-            false => Op::Put(put).into(),
+        success: vec![if is_delete {
+            Op::Delete(&delete).into()
+        } else {
+            Op::Put(put).into()
         }],
         failure: Vec::from_iter((revision != 0).then(|| Op::Range(&read).into())),
     }

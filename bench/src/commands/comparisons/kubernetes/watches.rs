@@ -31,7 +31,8 @@ struct Watcher {
 
 /// Starts the watches of all API servers. Dropping the returned tasks stops them.
 pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
-    let (mut tasks, objects) = (JoinSet::new(), &traffic.objects);
+    let mut tasks = JoinSet::new();
+    let objects = &traffic.objects;
     for server in 0..traffic.servers.len() {
         let mut follow = |link, prefix, index| {
             let watcher = Watcher {
@@ -49,10 +50,8 @@ pub(super) fn start(traffic: &Rc<Traffic>) -> JoinSet<()> {
             .into_iter()
             .chain((server == 0).then_some(Kind::Event))
         {
-            let (watches, seen) = (
-                &mut traffic.record.borrow_mut().watches,
-                ReceivedEvents::default(),
-            );
+            let watches = &mut traffic.record.borrow_mut().watches;
+            let seen = ReceivedEvents::default();
             follow(kind as usize, objects.prefix_of(kind), Some(watches.len()));
             watches.push(Watch { server, kind, seen });
         }
@@ -69,10 +68,13 @@ pub(super) async fn catch_up(
     traffic: &Traffic,
     limit: Duration,
 ) -> std::result::Result<(), String> {
-    let (start, revisions) = (Instant::now(), traffic.record.borrow().acknowledged());
+    let start = Instant::now();
+    let revisions = traffic.record.borrow().acknowledged();
     let lag = |watch: &Watch| {
-        let (due, last) = (revisions[watch.kind as usize], watch.seen.last_revision());
-        let (name, seconds) = (watch.name(), limit.as_secs());
+        let due = revisions[watch.kind as usize];
+        let last = watch.seen.last_revision();
+        let name = watch.name();
+        let seconds = limit.as_secs();
         (last < due).then(|| {
             format!("{name} has not delivered revision {due} within {seconds} s. It is at {last}")
         })
@@ -127,7 +129,8 @@ impl Watcher {
                 self.passed = self.passed.max(response.compact_revision - 1);
                 break;
             }
-            let (now, mut record) = (traffic.now(), traffic.record.borrow_mut());
+            let now = traffic.now();
+            let mut record = traffic.record.borrow_mut();
             record.resumed_watches += u64::from(response.created && is_resumed);
             let Some(index) = self.index else { continue };
             for event in response.events {

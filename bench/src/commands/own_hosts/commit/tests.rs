@@ -31,7 +31,8 @@ fn start_server(response: Answer) -> Leader {
     let count = Arc::new(AtomicI64::new(0));
     thread::spawn(move || {
         for stream in listener.incoming() {
-            let (stream, count) = (stream.unwrap(), count.clone());
+            let stream = stream.unwrap();
+            let count = count.clone();
             thread::spawn(move || serve(stream, &count, response));
         }
     });

@@ -167,7 +167,8 @@ pub(super) struct ScratchQuorum<'a> {
 
 impl ScratchQuorum<'_> {
     pub(super) fn start(&self, index: usize) -> Outcome<()> {
-        let (host, client) = (&self.fleet.hosts[index], self.addresses.0[index]);
+        let host = &self.fleet.hosts[index];
+        let client = self.addresses.0[index];
         // The ring of a killed voter keeps its listeners open for a moment.
         let peer = self.addresses.peer(index);
         self.fleet

@@ -88,10 +88,8 @@ impl Page {
 
     /// Embeds the SVG file at `path`.
     pub(super) fn picture(&mut self, path: &Path, description: &str) -> Outcome<()> {
-        let (data, description) = (
-            BASE64_STANDARD.encode(std::fs::read(path)?),
-            escape(description),
-        );
+        let data = BASE64_STANDARD.encode(std::fs::read(path)?);
+        let description = escape(description);
         self.body +=
             &format!("<img alt=\"{description}\" src=\"data:image/svg+xml;base64,{data}\">\n");
         Ok(())

@@ -186,7 +186,8 @@ impl Link {
         let mut process = Process::spawn(&mut command)?;
         let stdin = process.stdin.take().expect("the input is piped");
         let stdout = process.stdout.take().expect("the output is piped");
-        let ((input, queued), (responded, responses)) = (channel(), channel());
+        let (input, queued) = channel();
+        let (responded, responses) = channel();
         thread::spawn(move || write_requests(stdin, &queued));
         thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n').map_while(Result::ok) {
@@ -211,9 +212,10 @@ impl Link {
 
     fn receive(&self, timeout: Duration) -> Result<String, String> {
         // After a timeout, the next response would belong to an earlier request.
-        let response = match self.has_timed_out.get() {
-            true => Err(RecvTimeoutError::Timeout),
-            false => self.responses.recv_timeout(timeout),
+        let response = if self.has_timed_out.get() {
+            Err(RecvTimeoutError::Timeout)
+        } else {
+            self.responses.recv_timeout(timeout)
         };
         self.has_timed_out
             .set(response == Err(RecvTimeoutError::Timeout));

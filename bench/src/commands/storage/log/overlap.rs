@@ -47,7 +47,8 @@ pub(crate) fn measure(blocks: usize, groups: usize, dir: &Path) -> Outcome<Vec<O
 fn measure_group_size(bytes: u64, blocks: usize, groups: usize, dir: &Path) -> Outcome<Overlap> {
     let mut disk = Disk::open(bytes, dir)?;
     let groups = groups.min((64 << 20) / bytes as usize).max(16);
-    let (mut serial, mut overlapped) = (Way::default(), Way::default());
+    let mut serial = Way::default();
+    let mut overlapped = Way::default();
     for _ in 0..blocks {
         disk.block(groups, false, &mut serial)?;
         disk.block(groups, true, &mut overlapped)?;
@@ -145,8 +146,11 @@ impl Disk {
     fn block(&mut self, groups: usize, overlaps: bool, way: &mut Way) -> Outcome<()> {
         let begin = Instant::now();
         let mut starts = std::collections::VecDeque::new();
-        let (mut started, mut ended) = (0, 0);
-        let (mut writing, mut written, mut flushing) = (0, false, false);
+        let mut started = 0;
+        let mut ended = 0;
+        let mut writing = 0;
+        let mut written = false;
+        let mut flushing = false;
         while ended < groups {
             if writing == 0 && !written && (overlaps || !flushing) && started < groups {
                 starts.push_back(Instant::now());

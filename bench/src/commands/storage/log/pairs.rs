@@ -85,7 +85,8 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     let mut engine = LoneLog::open(config, io_engine(), arguments.flush_method)?;
     engine.prepare()?;
     let mut raw = BareLog::open(&dir.join("raw"), raw_bytes, 2 << 20, arguments.flush_method)?;
-    let (mut by_engine, mut by_raw) = (Timings::default(), Timings::default());
+    let mut by_engine = Timings::default();
+    let mut by_raw = Timings::default();
     let mut enters = 0;
     for pair in 0..blocks {
         let before = engine.counters().enters;
@@ -100,9 +101,12 @@ pub(crate) fn compare(shape: &Shape, arguments: &Arguments, dir: &Path) -> Outco
     }
     let pairs = arguments.pairs;
     let mut ratios: Vec<f64> = (0..pairs)
-        .map(|pair| match shape.is_busy {
-            true => ratio(by_raw.totals[pair], by_engine.totals[pair]),
-            false => ratio(by_engine.medians[pair], by_raw.medians[pair]),
+        .map(|pair| {
+            if shape.is_busy {
+                ratio(by_raw.totals[pair], by_engine.totals[pair])
+            } else {
+                ratio(by_engine.medians[pair], by_raw.medians[pair])
+            }
         })
         .collect();
     ratios.sort_unstable_by(f64::total_cmp);
@@ -176,9 +180,10 @@ fn engine_block(
             if engine.flushed_end() > last.1 {
                 let now = Instant::now();
                 // Skip the first group, which started on an idle disk.
-                match last.1 == first {
-                    true => start = now,
-                    false => times.push(now - last.0),
+                if last.1 == first {
+                    start = now
+                } else {
+                    times.push(now - last.0)
                 }
                 last = (now, engine.flushed_end());
             }

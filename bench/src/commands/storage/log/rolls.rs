@@ -54,9 +54,11 @@ pub(crate) fn measure(count: u64, method: FlushMethod, dir: &Path) -> Outcome<Ro
         ..shape::ONE_RECORD
     };
     let batch = shape.batch();
-    let (mut quiet, mut preparing) = (Latencies::new(), Latencies::new());
+    let mut quiet = Latencies::new();
+    let mut preparing = Latencies::new();
     let mut first = Vec::new();
-    let (mut segments, mut ratios) = ([Latencies::new(), Latencies::new()], Vec::new());
+    let mut segments = [Latencies::new(), Latencies::new()];
+    let mut ratios = Vec::new();
     while (first.len() as u64) < count {
         let rolls = log.rolls();
         let is_quiet = rolls.is_multiple_of(2);
