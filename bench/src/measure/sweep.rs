@@ -165,6 +165,8 @@ pub(crate) struct Sweep<'a> {
     pub(crate) method: &'a Method,
     pub(crate) histograms: HistogramLog,
     pub(crate) runs: Vec<Run>,
+    /// The number of rounds on earlier starts of the systems, after which the numbering continues.
+    pub(crate) earlier_rounds: usize,
     /// Whether a system that fails under an offered load counts as saturated, instead of ending the
     /// sweep. This applies only once the system has passed a lower load.
     pub(crate) expects_overload: bool,
@@ -176,6 +178,7 @@ impl<'a> Sweep<'a> {
             method,
             histograms: HistogramLog::default(),
             runs: Vec::new(),
+            earlier_rounds: 0,
             expects_overload: false,
         }
     }
@@ -253,7 +256,7 @@ impl<'a> Sweep<'a> {
                 .runs
                 .iter()
                 .any(|run| is_own(run) && run.rate.is_some() && run.rate < rate);
-            match self.run_once(subject, plan, round) {
+            match self.run_once(subject, plan, self.earlier_rounds + round) {
                 Ok(run) => {
                     medians[index].extend(run.p50_us);
                     self.runs.push(run);

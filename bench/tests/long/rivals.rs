@@ -39,6 +39,13 @@ fn both_clients_of_quorate_run_the_chosen_loads_and_report_cpu_use() {
     }
 }
 
+#[test]
+fn rounds_are_numbered_across_all_starts() {
+    let runs = runs(&["--loads=500/s", "--starts=2"]);
+    let rounds = Vec::from_iter(runs.iter().map(|run| &run["round"]));
+    assert_eq!(rounds, [1, 1, 2, 2]);
+}
+
 /// The bound is a lower one, which no slow machine can break.
 #[test]
 fn commits_pass_through_the_relay_and_the_volumes() {
@@ -61,6 +68,7 @@ fn a_flag_that_would_be_ignored_is_refused() {
         ("--client-round-trip-us=100", "only quorate and baseline"),
         ("--measure=tools --loads=1", "--measure commits"),
         ("--measure=fsync --on-volumes", "takes neither"),
+        ("--measure=tools --starts=2", "--starts needs"),
     ] {
         let output = Command::new(BENCH)
             .arg("rivals")

@@ -30,6 +30,9 @@ pub(crate) struct Arguments {
     measure: Measure,
     #[command(flatten)]
     method: Method,
+    /// Number of times to start all systems. Each start runs all rounds
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..))]
+    starts: u16,
     /// Measure only these loads: commits in flight (1024), the same on several connections (64x16),
     /// or an offered rate (5000/s)
     #[arg(long, value_delimiter = ',', value_parser = loads::parse, conflicts_with = "rates")]
@@ -82,6 +85,9 @@ impl Arguments {
         if self.measure != Measure::Commits && self.loads.is_some() {
             return Err("--loads needs --measure commits");
         }
+        if matches!(self.measure, Measure::Tools | Measure::Fsync) && self.starts > 1 {
+            return Err("--starts needs --measure commits or delivery");
+        }
         if self.measure == Measure::Fsync && (self.on_volumes || is_delayed) {
             return Err("--measure fsync takes neither --on-volumes nor --client-round-trip-us");
         }
@@ -91,20 +97,39 @@ impl Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     arguments.check()?;
+    let json = arguments.json;
+    let mut sweep = Sweep::new(&arguments.method);
     // Fail now, and not after the run.
-    let histograms = HistogramLog::open(arguments.histograms.as_deref())?;
-    let Arguments {
-        systems,
-        sources,
-        method,
-        json,
-        ..
-    } = arguments;
+    sweep.histograms = HistogramLog::open(arguments.histograms.as_deref())?;
+    sweep.expects_overload = true;
+    let rounds = arguments.method.rounds;
     if arguments.measure == Measure::Fsync {
-        return fsync::run(systems, sources, *json);
+        return fsync::run(&arguments.systems, &arguments.sources, json);
     }
+    if arguments.measure == Measure::Tools {
+        let running = start(arguments)?;
+        let peers = &arguments.sources.peers_dir;
+        return tools::run(&running.topics, peers, arguments.records, rounds, json);
+    }
+    let mut runs = Vec::new();
+    for _ in 0..arguments.starts {
+        measure(arguments, &start(arguments)?, &mut sweep)?;
+        runs.append(&mut sweep.runs);
+        sweep.earlier_rounds += usize::from(rounds);
+    }
+    let summary = Summary(&runs);
+    output::print_line(json, table::markdown(&summary.table()));
+    let cpu_table = summary.cpu_table();
+    if cpu_table.len() > 1 {
+        output::print_line(json, table::markdown(&cpu_table));
+    }
+    output::finish(json, &runs)
+}
+
+fn start(arguments: &Arguments) -> Outcome<Running> {
+    let sources = &arguments.sources;
     let mut running = Running::default();
-    for system in systems {
+    for system in &arguments.systems {
         let site = if arguments.on_volumes {
             running.add_volumes(&arguments.volumes, &sources.dir)?
         } else {
@@ -115,42 +140,27 @@ pub(crate) fn run(arguments: &Arguments) -> Outcome<()> {
     if arguments.measure != Measure::Commits && running.topics.is_empty() {
         return Err("this measurement needs quorate or kafka among --systems".into());
     }
-    if arguments.measure == Measure::Tools {
-        return tools::run(
-            &running.topics,
-            &sources.peers_dir,
-            arguments.records,
-            method.rounds,
-            *json,
-        );
-    }
-    let mut sweep = Sweep::new(method);
-    sweep.histograms = histograms;
-    sweep.expects_overload = true;
-    if arguments.measure == Measure::Delivery {
-        let subjects = running
-            .topics
-            .iter()
-            .map(|topic| Subject::new(topic.system, |plan| delivery::run(topic, plan)));
-        let subjects = Vec::from_iter(subjects);
-        // A discarded pass warms up the path to the consumer.
-        let once = Method {
-            rounds: 1,
-            ..method.clone()
-        };
-        Sweep::new(&once).open(&subjects, arguments.connections.into())?;
-        sweep.open(&subjects, arguments.connections.into())?;
-    } else {
-        let connections = arguments.connections.into();
-        let all = loads::all(&method.rates, connections);
+    Ok(running)
+}
+
+/// Runs all rounds of all loads on one start of the systems.
+fn measure(arguments: &Arguments, running: &Running, sweep: &mut Sweep<'_>) -> Outcome<()> {
+    let connections = arguments.connections.into();
+    if arguments.measure == Measure::Commits {
+        let all = loads::all(&arguments.method.rates, connections);
         let chosen = arguments.loads.as_ref().unwrap_or(&all);
-        loads::run(&mut sweep, &running.subjects, chosen, connections)?;
+        return loads::run(sweep, &running.subjects, chosen, connections);
     }
-    let summary = Summary(&sweep.runs);
-    output::print_line(*json, table::markdown(&summary.table()));
-    let cpu_table = summary.cpu_table();
-    if cpu_table.len() > 1 {
-        output::print_line(*json, table::markdown(&cpu_table));
-    }
-    output::finish(*json, &sweep.runs)
+    let subjects = running
+        .topics
+        .iter()
+        .map(|topic| Subject::new(topic.system, |plan| delivery::run(topic, plan)));
+    let subjects = Vec::from_iter(subjects);
+    // A discarded pass warms up the path to the consumer.
+    let once = Method {
+        rounds: 1,
+        ..arguments.method.clone()
+    };
+    Sweep::new(&once).open(&subjects, connections)?;
+    sweep.open(&subjects, connections)
 }
