@@ -15,13 +15,13 @@ abstract class Generator {
     private static final long TIMEOUT_NS = 30_000_000_000L;
     private static final long TICK_NS = 50_000;
 
-    /** One run. An interval of 0 means a closed loop. Only Aeron uses {@code threads}. */
-    record Plan(int clients, int connections, int recordBytes, int threads,
+    /** One run. An interval of 0 means a closed loop. Only Aeron uses threads and packs. */
+    record Plan(int clients, int connections, int recordBytes, int threads, boolean packs,
                 long intervalNs, long warmUpNs, long durationNs) {
         static Plan parse(String line) {
             long[] fields = Arrays.stream(line.split(" ")).mapToLong(Long::parseLong).toArray();
             return new Plan((int) fields[0], (int) fields[1], (int) fields[2], (int) fields[3],
-                fields[4], fields[5], fields[6]);
+                fields[4] != 0, fields[5], fields[6], fields[7]);
         }
     }
 

@@ -1,13 +1,12 @@
 //! The names under which the compared systems appear in results.
 
-#![cfg_attr(not(feature = "peers"), allow(dead_code))]
-
 pub(crate) const FLOOR: &str = "floor: no protocol";
 pub(crate) const QUORATE: &str = "Quorate";
 pub(crate) const BASELINE: &str = "Quorate, baseline";
 pub(crate) const QUORATE_REQUESTS: &str = "Quorate, single requests";
 pub(crate) const BASELINE_REQUESTS: &str = "Quorate, baseline, single requests";
 pub(crate) const AERON: &str = "Aeron Cluster";
+pub(crate) const AERON_PACKED: &str = "Aeron Cluster, packed records";
 pub(crate) const NATS: &str = "NATS JetStream";
 pub(crate) const KAFKA: &str = "Kafka with fsync";
 pub(crate) const KAFKA_UNFLUSHED: &str = "Kafka, no fsync";

@@ -5,7 +5,7 @@ use super::java::{self, Generator};
 use super::processes::Processes;
 use super::site::Site;
 use crate::measure::Outcome;
-use crate::measure::names::AERON;
+use crate::measure::names::{AERON, AERON_PACKED};
 use crate::measure::sweep::Subject;
 use std::path::Path;
 use std::rc::Rc;
@@ -21,7 +21,12 @@ const FLAGS: [&str; 4] = [
 /// The time after the last record until the nodes stop spinning. See `Scheduler.java`.
 const SPIN_TIME: Duration = Duration::from_millis(200);
 
-pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
+/// Starts the cluster. `with_packing` adds subjects whose client packs records into messages.
+pub(crate) fn start(
+    peers: &Path,
+    site: &Site,
+    with_packing: bool,
+) -> Outcome<(Rc<Processes>, Vec<Subject<'static>>)> {
     let shared_memory = TempDir::with_prefix_in("quorate-bench-", "/dev/shm")?;
     let mut nodes = Processes::new(&site.parent)?;
     let base_port = nodes.cluster.base_port().to_string();
@@ -50,16 +55,18 @@ pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Su
     let client = Rc::new((Generator::start(client, &site.parent)?, shared_memory));
     let process = client.0.process();
     let nodes = Rc::new(nodes);
-    let subjects = [(1, "(one thread)"), (2, "(two threads)")].map(|(threads, variant)| {
-        let client = Rc::clone(&client);
-        let subject = nodes.subject(AERON, move |_, plan| {
-            let latencies = client.0.run(plan, threads)?;
-            std::thread::sleep(SPIN_TIME);
-            Ok(latencies)
-        });
-        subject
-            .variant(variant, |_| true)
-            .with_client_process(process)
-    });
-    Ok((nodes, subjects.into()))
+    let mut subjects = Vec::new();
+    for name in std::iter::once(AERON).chain(with_packing.then_some(AERON_PACKED)) {
+        for (threads, variant) in [(1, "(one thread)"), (2, "(two threads)")] {
+            let client = Rc::clone(&client);
+            let subject = nodes.subject(name, move |_, plan| {
+                let latencies = client.0.run(plan, threads, name == AERON_PACKED)?;
+                std::thread::sleep(SPIN_TIME);
+                Ok(latencies)
+            });
+            let subject = subject.variant(variant, |_| true);
+            subjects.push(subject.with_client_process(process));
+        }
+    }
+    Ok((nodes, subjects))
 }

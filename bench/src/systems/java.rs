@@ -61,12 +61,13 @@ impl Generator {
         self.0.borrow().process_ids()[0]
     }
 
-    pub(crate) fn run(&self, plan: &Plan, threads: usize) -> Outcome<Latencies> {
+    pub(crate) fn run(&self, plan: &Plan, threads: usize, packs: bool) -> Outcome<Latencies> {
         let counts = [
             plan.clients,
             plan.connections.min(plan.clients),
             plan.record_size,
             threads,
+            packs.into(),
         ];
         let times = [plan.interval(), plan.warm_up, plan.duration];
         let request = [

@@ -70,7 +70,7 @@ pub(crate) fn start(peers: &Path, site: &Site) -> Outcome<(Rc<Processes>, Vec<Su
     let client = Generator::start(client, &site.parent)?;
     let process = client.process();
     let nodes = Rc::new(nodes);
-    let subject = nodes.subject(ZOOKEEPER, move |_, plan| client.run(plan, 0));
+    let subject = nodes.subject(ZOOKEEPER, move |_, plan| client.run(plan, 0, false));
     Ok((nodes, vec![subject.with_client_process(process)]))
 }
 

@@ -58,6 +58,9 @@ pub(super) struct Sources {
     /// Ways to send records to Quorate and its baseline. Each one is shown as a system
     #[arg(long, value_delimiter = ',', default_value = "appender,requests")]
     quorate_clients: Vec<QuorateClient>,
+    /// Also measure Aeron with an application that packs records into larger messages
+    #[arg(long)]
+    aeron_packed: bool,
     /// Time that a relay adds between the client and each node, there and back. Only for Quorate
     /// and its baseline
     #[arg(long, default_value_t = 0, value_name = "MICROSECONDS")]
@@ -128,7 +131,7 @@ impl Running {
                 let names = [names::BASELINE, names::BASELINE_REQUESTS];
                 self.quorate(names, Some(program), sources, site)?
             }
-            System::Aeron => aeron::start(peers, site)?,
+            System::Aeron => aeron::start(peers, site, sources.aeron_packed)?,
             System::Zookeeper => zookeeper::start(peers, site)?,
             System::Kafka => self.kafka(peers, site)?,
             System::Etcd => start_etcd(names::ETCD)?,
