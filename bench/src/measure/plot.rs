@@ -128,7 +128,9 @@ pub(crate) fn panels(
         let mut chart =
             builder(area).build_cartesian_2d(log_axis(&x, 14 / panels.len()), log_axis(&y, 11))?;
         draw_axes(&mut chart, labels.x, y_label)?;
-        for ((_, points), pen) in series.iter().zip(&pens) {
+        let mut lines = Vec::from_iter(series.iter().zip(&pens));
+        lines.sort_by_key(|(_, pen)| pen.is_emphasized());
+        for ((_, points), pen) in lines {
             let points = on_screen(&chart, points);
             draw_line(&root, &points, *pen)?;
             draw_dots(&root, &points, 3, *pen)?;
@@ -275,7 +277,8 @@ fn on_screen<X: Ranged<ValueType = f64>>(
 
 fn draw_line(area: &Area<'_>, pixels: &[(i32, i32)], pen: Pen) -> Outcome<()> {
     let screen = area.use_screen_coord();
-    let style = pen.colour.stroke_width(2);
+    let width = if pen.is_emphasized() { 4 } else { 2 };
+    let style = pen.colour.stroke_width(width);
     if pen.is_variant {
         screen.draw(&DashedPathElement::new(pixels.to_vec(), 6, 4, style))?
     } else {

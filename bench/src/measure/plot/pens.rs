@@ -2,11 +2,13 @@
 
 use plotters::style::RGBColor;
 
+const OURS: RGBColor = RGBColor(0, 114, 178);
+
 /// The colour of each system, by the start of its name. These are from the palette of Okabe and
 /// Ito, which readers with a colour vision deficiency can tell apart.
 const SYSTEMS: [(&str, RGBColor); 7] = [
     ("floor", RGBColor(140, 140, 140)),
-    ("quorate", RGBColor(0, 114, 178)),
+    ("quorate", OURS),
     ("aeron", RGBColor(213, 94, 0)),
     ("kafka", RGBColor(0, 0, 0)),
     ("nats", RGBColor(0, 158, 115)),
@@ -14,8 +16,7 @@ const SYSTEMS: [(&str, RGBColor); 7] = [
     ("zookeeper", RGBColor(230, 159, 0)),
 ];
 
-/// The colours of lines that are no system, such as percentiles. Their number limits a plot's
-/// lines.
+/// The colours of lines that are no system, such as percentiles.
 const OTHERS: [RGBColor; 7] = [
     RGBColor(94, 60, 153),
     RGBColor(178, 24, 43),
@@ -33,12 +34,19 @@ pub(super) struct Pen {
     pub(super) is_variant: bool,
 }
 
+impl Pen {
+    /// Returns whether this is the main line of Quorate, which is thicker and lies on top.
+    pub(super) fn is_emphasized(self) -> bool {
+        self.colour == OURS && !self.is_variant
+    }
+}
+
 pub(super) fn choose<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Pen> {
     let mut pens: Vec<Pen> = Vec::new();
     for name in names.map(str::to_lowercase) {
-        assert!(pens.len() < OTHERS.len(), "a plot has at most seven lines");
         let system = SYSTEMS.iter().find(|(start, _)| name.starts_with(start));
-        let colour = system.map_or(OTHERS[pens.len()], |(_, colour)| *colour);
+        let spare = OTHERS[pens.len() % OTHERS.len()];
+        let colour = system.map_or(spare, |(_, colour)| *colour);
         pens.push(Pen {
             colour,
             is_variant: pens.iter().any(|pen| pen.colour == colour),

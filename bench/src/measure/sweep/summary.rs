@@ -1,6 +1,6 @@
 //! Turns the runs of a sweep into tables and plots, with the median and range of each cell.
 
-use super::Run;
+use super::{Run, SATURATED_US};
 use crate::measure::Outcome;
 use crate::measure::plot::{self, Labels};
 use crate::measure::statistics::{Spread, rounded};
@@ -20,7 +20,7 @@ pub(crate) enum Load {
 }
 
 impl Load {
-    fn of(run: &Run) -> Self {
+    pub(crate) fn of(run: &Run) -> Self {
         run.rate
             .map_or(Self::Closed(run.in_flight, run.connections), Self::Open)
     }
@@ -238,37 +238,36 @@ impl Summary<'_> {
         format!("ahead in {ahead} of {cells} cells and behind in {behind}")
     }
 
+    /// Returns the points of a system's line. It ends before the first rate that saturates the
+    /// system, because latency there only shows how long the run was.
+    fn line(&self, system: &str, figure: Figure) -> plot::Series {
+        let mut points = Vec::new();
+        let mut lowest_ms = f64::MAX;
+        for rate in BTreeSet::from_iter(self.0.iter().filter_map(|run| run.rate)) {
+            let median = |figure| Some(self.spread(system, (Load::Open(rate), figure))?.median);
+            match median(Figure::P50) {
+                Some(p50) if p50 >= lowest_ms + SATURATED_US / 1e3 => break,
+                Some(p50) => lowest_ms = lowest_ms.min(p50),
+                None => {}
+            }
+            points.extend(median(figure).map(|ms| (f64::from(rate), ms)));
+        }
+        (system.to_owned(), points)
+    }
+
     /// Draws latency by offered load, with a panel for each percentile.
     pub(crate) fn draw(&self, path: &Path, caption: &str) -> Outcome<()> {
-        let rates = BTreeSet::from_iter(self.0.iter().filter_map(|run| run.rate));
-        let line = |system: &str, figure| {
-            let point = |rate: &u32| {
-                Some((
-                    f64::from(*rate),
-                    self.spread(system, (Load::Open(*rate), figure))?.median,
-                ))
-            };
-            (system.to_owned(), rates.iter().filter_map(point).collect())
-        };
+        let systems = self.systems();
         let panels = PERCENTILES.map(|figure| {
-            (
-                figure.text(),
-                Vec::from_iter(
-                    self.systems()
-                        .into_iter()
-                        .map(|system| line(system, figure)),
-                ),
-            )
+            let lines = systems.iter().map(|system| self.line(system, figure));
+            (figure.text(), lines.collect())
         });
-        plot::panels(
-            path,
-            &Labels {
-                caption,
-                x: "offered commits per second",
-                y: "",
-            },
-            &panels,
-        )
+        let labels = Labels {
+            caption,
+            x: "offered commits per second",
+            y: "",
+        };
+        plot::panels(path, &labels, &panels)
     }
 }
 

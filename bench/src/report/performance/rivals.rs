@@ -4,7 +4,7 @@ use super::Part;
 use crate::commands::comparisons::rivals::{fsync, tools};
 use crate::measure::Outcome;
 use crate::measure::names::{
-    AERON, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
+    AERON, AERON_PACKED, ETCD, KAFKA, KAFKA_UNFLUSHED, NATS, QUORATE, QUORATE_ETCD, ZOOKEEPER,
 };
 use crate::measure::statistics::Spread;
 use crate::measure::sweep::Run;
@@ -17,6 +17,10 @@ use std::fs;
 /// The entry for the long run in the list of pages.
 const SOAK_ROW: &str =
     "| [soak.md](soak.md) | latency, memory and disk use during a long run with retention |\n";
+
+const LOG_RIVALS: [&str; 4] = [AERON, AERON_PACKED, NATS, KAFKA];
+
+const CPU_USE: &str = "The next table shows how many CPUs the nodes and the client kept busy.\n\n";
 
 const HEADLINE: [(Load, Figure); 3] = [
     (Load::Closed(1, 1), Figure::P50),
@@ -34,7 +38,9 @@ const STORES_HEADLINE: [(Load, Figure); 3] = [
 /// Returns the arguments of `quorate-bench` that measure `part`.
 fn arguments(part: Part) -> &'static str {
     match part {
-        Part::Logs => "rivals --systems floor,quorate,aeron,nats,kafka",
+        Part::Logs => {
+            "rivals --systems floor,quorate,aeron,nats,kafka --aeron-packed --starts 3 --rounds 2"
+        }
         Part::Stores => "rivals --systems quorate-etcd,etcd,zookeeper --connections 4",
         Part::Delivery => {
             "rivals --measure delivery --systems quorate,kafka --rates 100,500,2000 \
@@ -51,7 +57,7 @@ fn arguments(part: Part) -> &'static str {
 pub(super) fn measure(report: &Report<'_>, part: Part) -> Outcome<()> {
     let quick = report.full_or_quick(
         "",
-        "--rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
+        "--starts=1 --rounds=1 --seconds=0.3 --warmup-seconds=2 --records=3000",
     );
     let line = format!("{} {quick}", arguments(part));
     let peers = report.peers_flag();
@@ -82,7 +88,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
     )?;
     let logs = Summary(&logs);
     let stores = Summary(&stores);
-    let log_losses = logs.losses(QUORATE, &[AERON, NATS, KAFKA]);
+    let log_losses = logs.losses(QUORATE, &LOG_RIVALS);
     let store_losses = stores.losses(QUORATE_ETCD, &[ETCD, ZOOKEEPER]);
     let quick = report.full_or_quick(
         "",
@@ -93,7 +99,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
         include_str!("front.txt"),
         quick = quick,
         soak = if has_soak { SOAK_ROW } else { "" },
-        log_standing = logs.standing(QUORATE, &[AERON, NATS, KAFKA]),
+        log_standing = logs.standing(QUORATE, &LOG_RIVALS),
         store_standing = stores.standing(QUORATE_ETCD, &[ETCD, ZOOKEEPER]),
         logs = markdown(&logs.headline("logs", &HEADLINE)),
         stores = markdown(&stores.headline("stores", &STORES_HEADLINE)),
@@ -111,6 +117,7 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
         quick = quick,
         logs = markdown(&logs.table()),
         stores = markdown(&stores.table()),
+        log_cpus = cpu_use(logs.0),
         log_losses = losses(&log_losses),
         store_losses = losses(&store_losses),
         unflushed_losses = losses(&logs.losses(QUORATE, &[KAFKA_UNFLUSHED])),
@@ -123,6 +130,16 @@ pub(super) fn write(report: &Report<'_>, origins: &[Origin]) -> Outcome<()> {
             .join("\n"),
     );
     Ok(fs::write(report.out().join("comparison.md"), comparison)?)
+}
+
+/// Returns the table of CPU use under the loads of the headline, if the runs recorded it.
+fn cpu_use(runs: &[Run]) -> String {
+    let is_shown = |run: &&Run| HEADLINE.iter().any(|(load, _)| *load == Load::of(run));
+    let table = Summary(&Vec::from_iter(runs.iter().filter(is_shown).cloned())).cpu_table();
+    if table.len() == 1 {
+        return String::new();
+    }
+    format!("{CPU_USE}{}\n", markdown(&table))
 }
 
 fn losses(table: &Table) -> String {
