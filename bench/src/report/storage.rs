@@ -114,7 +114,7 @@ fn overlap(log: &log::Report) -> String {
     let mut text = "\n## Overlapping groups\n\nBare rings write each group after the fsync of the \
                     group before, or during it. A commit waits for half the distance between two \
                     groups and for its own group. The engine overlaps full groups only \
-                    ([why](../bench/README.md#overlapping-groups)).\n\n"
+                    ([why](../bench/DESIGN.md#overlapping-groups)).\n\n"
         .to_owned();
     text += &table::of(&log.overlap, |row| {
         [
