@@ -14,7 +14,7 @@
 //!
 //! Only a full group is written during the previous group's flush. A smaller group waits and
 //! collects more appends, because overlapping all groups makes commits slower (see "Overlapping
-//! groups" in `bench/README.md`).
+//! groups" in `bench/DESIGN.md`).
 
 use crate::disk::file_disk::FileDisk;
 use crate::log::events::GroupTimes;
