@@ -134,6 +134,11 @@ const NOT_RUN: &[(&str, &str, &str)] = &[
         "runs all tests, this one too",
     ),
     (
+        "CONTRIBUTING.md",
+        "Write a test with real nodes",
+        "runs the long tests",
+    ),
+    (
         "docs/clients.md",
         "Set up a client",
         "needs kcat: tests/interop runs it with these options",
