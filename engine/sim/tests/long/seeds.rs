@@ -129,7 +129,8 @@ fn shrunk_failing_run_still_fails() {
 }
 
 /// The mutants that only a rare coincidence of events exposes.
-const RARE: [Mutant; 5] = [
+const RARE: [Mutant; 6] = [
+    Mutant::SlowVotesIgnored,
     Mutant::GapNotStored,
     Mutant::EndedSessionCounts,
     Mutant::DeposedFetchCounts,
@@ -261,16 +262,31 @@ fn injected_mutants_are_detected() {
 
 #[test]
 fn very_slow_vote_writes_stall_only_voters_without_adaptive_timeouts() {
-    let violation = |mutant| {
+    // Many voters make it likely that one of them times out before an election ends.
+    let cut = Cut {
+        voters: Some(7),
+        observers: Some(0),
+        faults_until_ms: Some(4_000),
+        faults: None,
+    };
+    let violation = |seed, mutant| {
         let scenario = Scenario {
             mutant,
             has_slow_votes: true,
-            ..Scenario::of(0)
+            ..Scenario::of(seed)
         };
-        run(scenario, false).violation
+        run(scenario.cut_to(&cut), false).violation
     };
-    assert_eq!(violation(None), None);
-    assert!(violation(Some(Mutant::SlowVotesIgnored)).is_some());
+    let stalls = |seed: &u64| {
+        let found = violation(*seed, Some(Mutant::SlowVotesIgnored));
+        found.as_ref().is_some_and(is_no_commit)
+    };
+    // Every fifth seed has the slowest writes.
+    let stalled = Vec::from_iter((0..300).step_by(5).filter(stalls).take(3));
+    assert_eq!(stalled.len(), 3);
+    for seed in stalled {
+        assert_eq!(violation(seed, None), None, "seed {seed}");
+    }
 }
 
 #[test]
