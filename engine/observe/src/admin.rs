@@ -52,6 +52,9 @@ use quorate_security::Guard;
 use quorate_wire::describe_quorum::DescribedProblem;
 use serde::Serialize;
 pub use status::ShownProblem;
+
+#[doc(hidden)]
+pub use connections::connections_max;
 use std::net::TcpListener;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

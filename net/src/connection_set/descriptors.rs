@@ -3,7 +3,8 @@
 
 /// The file descriptors reserved for the log, rings, peer links, admin listener and standard
 /// streams. A node uses about 30, and connections above the limit take up to 32 (`overflow.rs`).
-/// Deleted files that are being freed take up to 16.
+/// Deleted files that are being freed take up to 16. The caller sets aside the descriptors for
+/// the connections of the admin listener.
 const RESERVED_DESCRIPTORS: usize = 96;
 
 /// The maximum number of connections to controller listeners, from peers, observers and tools.

@@ -520,7 +520,9 @@ impl Node {
             ClientService::start(Arc::clone(&identity), directory, producer_ids, options);
         client_service.follow_access(now, &mut replica);
         let client_stop = Arc::new(AtomicBool::new(false));
-        let files = process.open_files_max();
+        let files = process
+            .open_files_max()
+            .saturating_sub(quorate_observe::admin::connections_max());
         let wanted = self.config.connections_max;
         let shares = if self.config.sets_connections_max() {
             ConnectionShares::within(files, wanted)

@@ -542,24 +542,46 @@ fn raise_own_limit() {
     setrlimit(Resource::Nofile, raised).expect("as many files as are allowed");
 }
 
+fn limit_open_files<const LIMIT: u64>(command: &mut Command) {
+    let limit = Rlimit {
+        current: Some(LIMIT),
+        maximum: Some(LIMIT),
+    };
+    // SAFETY: between fork and exec only a system call is made: no allocation, no lock.
+    unsafe { command.pre_exec(move || Ok(setrlimit(Resource::Nofile, limit)?)) };
+}
+
+#[test]
+fn idle_connections_to_all_listeners_leave_file_descriptors_for_the_log() -> TestResult {
+    raise_own_limit();
+    let voter = voters(1).prepare(limit_open_files::<1024>).start()?;
+    let floods = [
+        (voter.address(1), 800),
+        (voter.peer_address(1), 300),
+        (voter.admin_address(1), 100),
+    ];
+    let mut idle = Vec::new();
+    for (address, count) in floods {
+        for _ in 0..count {
+            idle.push(std::net::TcpStream::connect(&address)?);
+        }
+    }
+    // This connection is accepted after the idle ones.
+    connections(&voter, "shed_total");
+    let open = wait_for("full listeners", || {
+        Some(descriptors(pid(&voter))).filter(|open| *open > 870)
+    });
+    assert!(open <= 1000, "{open} of 1,024 descriptors are in use");
+    Ok(())
+}
+
 /// Other systems accumulated half-open sockets until they had no file descriptors left to accept a
 /// connection or open a segment.
 #[test]
 fn file_descriptors_are_reserved_for_the_log_and_reclaimed_from_clients() -> TestResult {
     const LIMIT: u64 = 256;
-    let limit_files = |command: &mut Command| {
-        let limited = || {
-            let limit = Rlimit {
-                current: Some(LIMIT),
-                maximum: Some(LIMIT),
-            };
-            Ok(setrlimit(Resource::Nofile, limit)?)
-        };
-        // SAFETY: between fork and exec only a system call is made: no allocation, no lock.
-        unsafe { command.pre_exec(limited) };
-    };
     let more = "quorate.connection.idle.ms=3000\ninternal.metadata.log.segment.bytes=65536\n";
-    let build = || voters(1).setting(more).prepare(limit_files);
+    let build = || voters(1).setting(more).prepare(limit_open_files::<LIMIT>);
     on_both_listeners(build, |host, door| fill_descriptors(host, door, LIMIT))
 }
 

@@ -262,7 +262,8 @@ impl Connection {
 }
 
 /// Returns the limit of connections, which must not use up the descriptors that the log needs.
-fn connections_max() -> usize {
+#[must_use]
+pub fn connections_max() -> usize {
     let descriptors = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
     (descriptors / 16).clamp(4, CONNECTIONS_MAX as u64) as usize
 }
