@@ -38,7 +38,7 @@ pub(crate) type CommitOne = Box<dyn FnMut() -> Outcome<()>>;
 #[derive(Clone, Copy)]
 #[cfg_attr(not(feature = "peers"), allow(dead_code))]
 pub(crate) enum Batching {
-    /// Its default, which waits for further records.
+    /// The default of librdkafka, which waits for further records before it sends a batch.
     Linger,
     /// `linger.ms=0`, with at most this many batches in flight. Without a limit, every record would
     /// be sent in its own batch as soon as an earlier record completes.
